@@ -41,6 +41,36 @@ def forked(
     return results
 
 
+def take_the_alarm() -> None:
+    """In a child whose test uses the alarm itself: end it with another timer if it hangs."""
+    signal.alarm(0)
+    signal.signal(signal.SIGVTALRM, signal.SIG_DFL)
+    signal.setitimer(signal.ITIMER_VIRTUAL, 30)
+
+
+def interrupt(work: Callable[[int], Any], handle: Callable[[int], Any], times: int) -> None:
+    """In a child: repeat ``work`` until signals have called ``handle`` so many times. Both get the number of signals so far.
+
+    A handler sets the next alarm when it has finished. With a periodic one, handlers on a slow machine would interrupt each
+    other until the stack is exhausted. Every tenth handler sets one at its start too, which interrupts it.
+    """
+    handled = 0
+
+    def handler(*_: Any) -> None:
+        nonlocal handled
+        handled += 1
+        if handled % 10 == 0:
+            signal.setitimer(signal.ITIMER_REAL, 0.000_01)
+        handle(handled)
+        signal.setitimer(signal.ITIMER_REAL, 0.000_2 if handled < times else 0)
+
+    take_the_alarm()
+    signal.signal(signal.SIGALRM, handler)
+    signal.setitimer(signal.ITIMER_REAL, 0.000_2)
+    while handled < times:
+        work(handled)
+
+
 def _run(function: Callable[[], Any], result: Path) -> None:
     """Runs in the child, and ends it, so that it never returns to the test runner."""
     code = 1

@@ -10,7 +10,6 @@ import os
 import signal
 import subprocess
 import sys
-from collections.abc import Callable
 from contextlib import suppress
 from itertools import count, islice
 from pathlib import Path
@@ -22,7 +21,7 @@ from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.events import BufferFull
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, adds_up, changed, events, is_ascending
-from tests.processes.children import forked
+from tests.processes.children import forked, interrupt, take_the_alarm
 from tests.support import NOW_US, environment
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
@@ -103,24 +102,21 @@ def test_signal_handlers_may_use_the_buffer(overflow: Any, tmp_path: Path) -> No
     """A signal handler may run between any two instructions, and can use the buffer that it has interrupted."""
 
     def child() -> int:
-        stream, handled = Stream(overflow), 0
+        stream = Stream(overflow)
 
-        def handler(*_: Any) -> None:
-            nonlocal handled
-            handled += 1
+        def work(handled: int) -> None:
+            stream.push(1 + handled % 4)
+            stream.take(None if handled % 2 else 3)
+
+        def handle(handled: int) -> None:
             stream.push(1 + handled % 3)
             if handled % 4 == 0:
                 stream.take(handled % 5)
 
-        signal.signal(signal.SIGALRM, handler)
-        signal.setitimer(signal.ITIMER_REAL, 0.000_2, 0.000_2)
-        while handled < 500:
-            stream.push(1 + handled % 4)
-            stream.take(None if handled % 2 else 3)
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        interrupt(work, handle, times=500)
         return stream.check(at_least=1_000)
 
-    forked([_with_watchdog(child)], tmp_path)
+    forked([child], tmp_path)
 
 
 def test_a_signal_handler_may_end_the_wait_of_its_thread(tmp_path: Path) -> None:
@@ -129,25 +125,14 @@ def test_a_signal_handler_may_end_the_wait_of_its_thread(tmp_path: Path) -> None
     def child() -> list[Any]:
         buffer = EventBuffer(5)
         taken = []
+        take_the_alarm()
         signal.signal(signal.SIGALRM, lambda *_: buffer.push(len(taken)))
         for _ in range(20):
             signal.setitimer(signal.ITIMER_REAL, 0.001)
             taken.append(buffer.pop(TIMEOUT_S)[1])
         return taken
 
-    assert forked([_with_watchdog(child)], tmp_path) == [list(range(20))]
-
-
-def _with_watchdog(child: Callable[[], Any]) -> Callable[[], Any]:
-    """End the child with another timer if it hangs, because the test itself uses the alarm."""
-
-    def watched() -> Any:
-        signal.alarm(0)
-        signal.signal(signal.SIGVTALRM, signal.SIG_DFL)
-        signal.setitimer(signal.ITIMER_VIRTUAL, 30)
-        return child()
-
-    return watched
+    assert forked([child], tmp_path) == [list(range(20))]
 
 
 WAITING = """

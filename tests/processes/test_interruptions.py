@@ -7,16 +7,13 @@ from __future__ import annotations
 
 import gc
 import os
-import signal
-from collections.abc import Callable
 from pathlib import Path
-from typing import Any
 
 import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime.testing import ManualSource
-from tests.processes.children import forked
+from tests.processes.children import forked, interrupt
 from tests.support import NOW_US, stamp
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
@@ -79,31 +76,13 @@ def test_signal_handlers_may_use_a_clock(tmp_path: Path) -> None:
         source = ManualSource(start_us=NOW_US)
         clock = Clock(source=source)
         inside: list[Timestamp] = []
-
-        def handler(*_: Any) -> None:
-            inside.append(clock.now())
-
-        signal.signal(signal.SIGALRM, handler)
-        signal.signal(signal.SIGUSR1, handler)
         outside: list[Timestamp] = []
-        signal.setitimer(signal.ITIMER_REAL, 0.000_2, 0.000_2)
-        while len(inside) < 300:
-            outside.append(clock.now())
-            outside.append(clock.update(stamp(NOW_US, 3, node=2)))
-        signal.setitimer(signal.ITIMER_REAL, 0)
+        interrupt(
+            lambda _: outside.extend([clock.now(), clock.update(stamp(NOW_US, 3, node=2))]),
+            lambda _: inside.append(clock.now()),
+            times=300,
+        )
         return _check(outside, inside)
 
-    (count,) = forked([_with_watchdog(child)], tmp_path)
+    (count,) = forked([child], tmp_path)
     assert count >= 300
-
-
-def _with_watchdog(child: Callable[[], int]) -> Callable[[], int]:
-    """End the child with another timer if it hangs, because the test itself uses the alarm."""
-
-    def watched() -> int:
-        signal.alarm(0)
-        signal.signal(signal.SIGVTALRM, signal.SIG_DFL)
-        signal.setitimer(signal.ITIMER_VIRTUAL, 30)
-        return child()
-
-    return watched
