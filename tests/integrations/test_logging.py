@@ -679,11 +679,12 @@ def test_no_exception_of_a_handler_ends_the_writing(
     error: type[BaseException], reported: bool, logger: logging.Logger
 ) -> None:
     """All records are written, whatever a handler raises, and even if it fails to report that."""
-    seen, last = [], threading.Event()
+    seen, threads, last = [], [], threading.Event()
 
     class Failing(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:
             seen.append(record.getMessage())
+            threads.append(threading.current_thread())
             if len(seen) < 10:
                 raise error
             last.set()
@@ -696,3 +697,5 @@ def test_no_exception_of_a_handler_ends_the_writing(
     Running(lambda: [logger.info("%d", number) for number in range(10)]).result()
     assert last.wait(TIMEOUT_S)
     assert seen == [str(number) for number in range(10)]
+    for ended in set(threads) - {threads[-1]}:  # or its exception would be reported for a later test
+        ended.join(TIMEOUT_S)
