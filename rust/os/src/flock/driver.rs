@@ -121,7 +121,6 @@ impl Driver {
         let rounds = machine.counters().rounds;
         let wrong = (rounds != self.rounds).then(|| machine.wrong_peers().collect());
         self.rounds = rounds;
-        drop(core);
         let is_new = guidance != shared.steering.guidance();
         if is_new {
             let published = shared.steering.publish(&guidance);
@@ -134,6 +133,7 @@ impl Driver {
             shared.io.replaced_by.store(replaced.by, Ordering::Relaxed);
             self.page = None;
         }
+        drop(core); // only now, so that no report shows a state that the clocks do not follow yet
         let now_ns = shared.base.raw_ns();
         if let Some(wrong) = wrong {
             shared.transitions.note(state, wrong);

@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::flocks::{Skewed, TIMEOUT, address, config, loopback, reach, set_peers, skewed};
+use crate::flocks::{Skewed, TIMEOUT, address, config, flock, loopback, reach, set_peers, skewed};
 use crate::host_page_world::{Directory, memories, overwrite_memory};
 use flocktime_core::{
     BoundSource, Clock, Config, Discipline, Guidance, ManualSource, OsSource, SourceFailed, SteeredSource, TimeSource,
@@ -312,6 +312,37 @@ fn a_member_publishes_its_line() {
     assert!(matches!(error, Fault::Taken { .. }), "{error:?}");
     member.stop();
     assert_eq!((page.status().following, source.wall_ns()), (Following::Detached, Ok(BASE_NS)));
+}
+
+/// The OS clock with slow readings of its oscillator, so that other threads see more of what a member does.
+struct SlowSource;
+
+impl TimeSource for SlowSource {
+    fn wall_ns(&self) -> Result<i64, SourceFailed> {
+        OsSource.wall_ns()
+    }
+
+    fn monotonic_ns(&self) -> u64 {
+        (0..2_000).for_each(|_| std::hint::spin_loop());
+        OsSource.monotonic_ns()
+    }
+}
+
+/// Once a report says that a member is synchronised, its clocks follow the flock. `Flock.ready` relies on that.
+#[test]
+fn clocks_follow_before_the_report_says_so() {
+    let directory = Directory::new();
+    let page = open(&directory.path().join("page"));
+    let others = flock(3, loopback());
+    let own = MemberConfig { base: Some(Arc::new(SlowSource)), ..config(4, &skewed(0, 0.0)) };
+    let member = Member::start(own, Some(take(&page, LONG_ROUND_NS))).expect("it starts");
+    set_peers(&member, &others.iter().map(|(other, _)| address(other)).collect::<Vec<_>>());
+    let deadline = Instant::now() + TIMEOUT;
+    while member.report().flock.is_none_or(|flock| flock.state != State::Synchronised) {
+        assert!(Instant::now() < deadline, "it does not synchronise");
+    }
+    assert_eq!(page.status().following, Following::Synchronised, "the report came first");
+    assert!(member.steering().guidance().in_force);
 }
 
 /// A member that cannot start gives the role back. One that has started without a flock leaves the clocks waiting.
