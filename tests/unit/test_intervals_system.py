@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import errno
+import os
 import time
 from pathlib import Path
 from typing import Any
@@ -54,6 +56,7 @@ def test_the_bound_of_an_old_record(tmp_path: Path) -> None:
     width = Clock(clockbound=page(tmp_path, as_of_s=-50.0, drift_ppb=10_000_000)).interval().width
     assert width is not None
     assert 2 * (0.002 + 0.5) <= width.total_seconds() < 1.05
+    assert Clock(clockbound=page(tmp_path, as_of_s=-1e12, drift_ppb=10**8)).interval().earliest == Timestamp.MIN
 
 
 @pytest.mark.parametrize(
@@ -118,6 +121,22 @@ def test_a_missing_file(tmp_path: Path) -> None:
     for wrong in (3, b"shm0", object()):
         with pytest.raises(TypeError, match="clockbound must be a path"):
             Clock(clockbound=wrong)  # type: ignore[arg-type]
+
+
+@pytest.mark.parametrize("error", [TimeoutError(), TimeoutError(errno.ETIMEDOUT, "too long"), ConnectionError("gone")])
+def test_a_signal_handler_raises_while_the_file_is_read(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: OSError
+) -> None:
+    """The caller gets that exception. It is not taken for a file that cannot be read."""
+    clock = Clock(clockbound=page(tmp_path))
+
+    def interrupted(*_: object) -> bytes:
+        raise error
+
+    monkeypatch.setattr(os, "pread", interrupted)
+    with pytest.raises(type(error)) as raised:
+        clock.interval()
+    assert raised.value is error
 
 
 def test_clockbound_needs_the_os_clock(tmp_path: Path) -> None:

@@ -65,7 +65,7 @@ class ClockBound:
         daemon does not know it."""
         try:
             record = self._read()
-        except OSError:
+        except ClockBoundError:
             record = None
         # In this order, so that the time between the two readings makes the bound larger.
         wall_ns, now_ns = time.clock_gettime_ns(time.CLOCK_REALTIME), monotonic_ns()
@@ -81,8 +81,8 @@ class ClockBound:
             finally:
                 os.close(descriptor)
         except OSError as refused:
-            if refused.errno is None or hasattr(refused, "reason"):
-                raise
+            if refused.errno is None or isinstance(refused, ClockBoundError | TimeoutError):
+                raise  # explained already, or from a signal handler
             raise _clockbound(self._path, "os", refused.errno) from None
 
     def _settled(self, descriptor: int) -> bytes:

@@ -74,8 +74,8 @@ class WaitTimeout(ClockError, TimeoutError):
 
 
 def grown(error_ns: int, age_ns: int, drift_ppb: int) -> int:
-    """An error bound after ``age_ns`` nanoseconds, for an oscillator with this rate error in billionths."""
-    return error_ns - -(age_ns * drift_ppb) // 1_000_000_000
+    """An error bound after ``age_ns`` nanoseconds, for an oscillator with this rate error in billionths. It fits 64 bits."""
+    return min(error_ns - -(age_ns * drift_ppb) // 1_000_000_000, (1 << 64) - 1)
 
 
 # Builders for the backends, as in ``errors``.
