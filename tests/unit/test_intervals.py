@@ -119,6 +119,8 @@ def test_a_callable_may_have_an_error_bound() -> None:
             clock.interval()
     source.error = 10**30
     assert _ends(clock) == (0, MAX_PHYSICAL)
+    with pytest.raises(WaitTimeout):
+        clock.wait_until(stamp(NOW_US), 0)
     skewed = SkewedSource(source=ManualSource(start_us=NOW_US))
     skewed.set_error_bound(timedelta(microseconds=7))
     assert _ends(Clock(source=skewed)) == (NOW_US - 7, NOW_US + 7)
@@ -169,6 +171,21 @@ def test_a_timeout() -> None:
         assert over.value.left == timedelta(seconds=600.500001)
         assert str(pickle.loads(pickle.dumps(over.value))) == str(over.value)
     assert clock.wait_until(stamp(NOW_US - 500_001), 0).status == "synchronised"
+
+
+def test_overlapping_waits_restore_the_timer_slack(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Waits of greenlets share one thread, and the first one may end first."""
+    greenlet = pytest.importorskip("greenlet")
+    clock, source = _bounded(0)
+    before = clock._set_timer_slack(70_000)
+    monkeypatch.setattr(time, "sleep", lambda _: greenlet.getcurrent().parent.switch())
+    waits = [greenlet.greenlet(clock.wait_until) for _ in range(2)]
+    for wait in waits:
+        wait.switch(stamp(NOW_US))
+    source.advance(1)
+    for wait in waits:
+        assert wait.switch().status == "synchronised"
+    assert clock._set_timer_slack(before) == (70_000 if before else 0)  # 0: the system has no timer slack
 
 
 def test_other_threads_run_meanwhile() -> None:

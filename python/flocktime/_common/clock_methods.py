@@ -128,7 +128,8 @@ class ClockMethods(Single):
                     time.sleep(min(near_ns, longest_ns, rest_ns) / 1e9)
                     reading, left_ns = self._time_left(ts)
             finally:
-                self._set_timer_slack(slack_ns)
+                if slack_ns > 1:  # else another greenlet has changed it, and restores it
+                    self._set_timer_slack(slack_ns)
         return self._interval(reading, ts.epoch)
 
     async def wait_until_async(self, ts: Timestamp, timeout: float | timedelta | None = None) -> Interval:

@@ -11,7 +11,7 @@ from flocktime._common import Paused
 from flocktime._common.arguments import checked_int, seconds_us
 from flocktime._common.errors import SourceError, _show
 from flocktime._pure import forks
-from flocktime._pure.arithmetic import MAX_I64, saturated_i64
+from flocktime._pure.arithmetic import MAX_I64, saturated_i64, saturated_u64
 from flocktime._pure.layout import HORIZON
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
@@ -141,7 +141,7 @@ def kernel_reading() -> Reading:
 
 def own_reading(wall_ns: int, error_ns: int | None) -> Reading:
     """A reading of a source that knows its own error bound."""
-    return wall_ns, None if error_ns is None else (error_ns, False, "source")
+    return wall_ns, None if error_ns is None else (saturated_u64(error_ns), False, "source")
 
 
 def usable_us(wall_ns: int) -> tuple[int, bool]:
