@@ -157,6 +157,11 @@ def test_pickles_come_back_equal(protocol: int) -> None:
         assert hash(again) == hash(ts)
 
 
+def test_a_pickle_of_many_timestamps_is_small() -> None:
+    """It names their decoder once, so that each one takes 9 bytes beside its own 16."""
+    assert len(pickle.dumps([Timestamp(us) for us in range(1_000)], 5)) < 26_000
+
+
 def test_a_forged_pickle_is_refused() -> None:
     """A pickle contains the bytes, and they are checked."""
     pickled = pickle.dumps(Timestamp.MAX, 2)

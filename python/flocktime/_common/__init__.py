@@ -52,7 +52,7 @@ def complete(core: Any) -> None:
     from flocktime._common.clock_methods import ClockMethods
     from flocktime._common.timestamp_methods import TimestampMethods
 
-    core.Clock._Timestamp = core.Timestamp
+    core.Clock._Timestamp, core.Timestamp._from_bytes = core.Timestamp, core.Timestamp.from_bytes
     for kind, methods in ((core.Clock, ClockMethods), (core.Timestamp, TimestampMethods)):
         for name, member in (vars(Single) | vars(methods)).items():
             if callable(member) or isinstance(member, classmethod | property):

@@ -12,7 +12,7 @@ from flocktime._common import Single
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from typing import Any
+    from typing import Any, ClassVar
 
 
 class TimestampMethods(Single):
@@ -21,7 +21,7 @@ class TimestampMethods(Single):
     __slots__ = ()
 
     if TYPE_CHECKING:  # the backends have these
-        from_bytes: Any
+        _from_bytes: ClassVar[Any]  # always the same object, so that a pickle of many timestamps names it once
 
         def to_bytes(self) -> bytes: ...
         def to_str(self) -> str: ...
@@ -31,7 +31,7 @@ class TimestampMethods(Single):
         return format(self.to_str(), spec)
 
     def __reduce__(self) -> tuple[Any, tuple[bytes]]:
-        return type(self).from_bytes, (self.to_bytes(),)
+        return type(self)._from_bytes, (self.to_bytes(),)
 
     def __conform__(self, protocol: object) -> bytes | None:
         # sqlite3 asks for a value that it can store. Other drivers ask in the same way, but expect an object of their own.

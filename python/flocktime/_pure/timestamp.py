@@ -305,3 +305,4 @@ def _make(value: int) -> Timestamp:
 
 Timestamp.MIN = _make(0)
 Timestamp.MAX = _make(MAX_INT)
+Timestamp._from_bytes = Timestamp.from_bytes
