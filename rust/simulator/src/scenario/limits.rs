@@ -41,12 +41,20 @@ fn within(field: &str, value: f64, (least, most): (f64, f64)) -> Result<(), Stri
     (least..=most).contains(&value).then_some(()).ok_or_else(refusal)
 }
 
+fn is_list(field: &str) -> bool {
+    [".partitions", ".faults", ".synchronous.strides"].contains(&field)
+        || field.starts_with(".network.delay.matrix.")
+        || field.ends_with(".members.list")
+}
+
 /// Checks all numbers in a value of this field.
 fn check_numbers(field: &str, value: &Value) -> Result<(), String> {
     match value {
         Value::Object(fields) => {
             fields.iter().try_for_each(|(name, value)| check_numbers(&format!("{field}.{name}"), value))
         }
+        // serde takes a list for the fields of an object, in their order. These numbers would have no names, and so no limits.
+        Value::Array(_) if !is_list(field) => Err(invalid(field, "must be an object with named fields, got a list")),
         Value::Array(items) => {
             within(&format!("{field} (length)"), items.len() as f64, (0.0, MAX_LIST))?;
             (0..).zip(items).try_for_each(|(i, item): (u32, _)| check_numbers(&format!("{field}[{i}]"), item))

@@ -24,6 +24,8 @@ fn limits_name_the_field() {
         (r#""gossip": {"tuning": {"slew_joined": 0.07}}"#, "gossip.tuning.slew_joined: must be from 0 to 0.06"),
         (r#""gossip": {"tuning": {"utc_max": 0.0011}}"#, "gossip.tuning.utc_max: must be from 0 to 0.001"),
         (r#""gossip": {"tuning": {"gain": -1}}"#, "gossip.tuning.gain"),
+        (r#""gossip": {"tuning": [1, 1, 1, 1, 1, 1, 1, 1, 1]}"#, "gossip.tuning: must be an object"),
+        (r#""network": {"faults": [1.5]}"#, "network.faults: must be an object"),
         (r#""traffic": {"messages_per_s": 1e6}"#, "traffic.messages_per_s"),
         (r#""churn": {"every_s": 0, "share": 0.1}"#, "churn.every_s"),
         (r#""partitions": [{"from_s": 5, "to_s": 4, "members": {"share": 0.5}}]"#, "partitions[0].to_s"),
