@@ -79,21 +79,14 @@ def test_waiting_in_a_coroutine() -> None:
 
     async def scenario() -> None:
         with flocks(3) as others:
-            peers = [str(other.address) for other in others]
-            async with Flock(HERE, peers=peers, round=ROUND_S, anchor=False) as flock:
-                turns = 0
-
-                async def turning() -> None:
-                    nonlocal turns
-                    while True:
-                        turns += 1
-                        await asyncio.sleep(0)
-
-                task = asyncio.create_task(turning())
+            async with Flock(HERE, round=ROUND_S, anchor=False) as flock:  # alone, so it cannot become ready yet
                 with pytest.raises(NotReady):
-                    await flock.wait_ready(0.1)
-                task.cancel()
-                assert turns > 1
+                    await flock.wait_ready(0.01)
+                waiting = asyncio.create_task(flock.wait_ready(TIMEOUT_S))
+                await asyncio.sleep(0)
+                assert not waiting.done()
+                introduce([flock, *others])
+                await waiting
             assert flock.state == "stopped"
 
     asyncio.run(scenario())
