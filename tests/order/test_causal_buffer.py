@@ -298,6 +298,23 @@ def test_no_single_call_examines_all_that_have_waited() -> None:
     assert steps(2_000) < 1.5 * steps(200)
 
 
+def test_the_end_of_a_blocked_message_costs_the_same_however_many_have_passed() -> None:
+    """The position of its log jumps behind all of them in one step."""
+
+    def steps(count: int) -> int:
+        buffer = CausalBuffer()
+        buffer.push("blocked", "a#0", 1)
+        blocked = take(buffer)
+        for position in range(2, count + 1):
+            buffer.push(position, f"a#{position}", position)
+            buffer.done(take(buffer))
+        found = count_steps(buffer.done, blocked)
+        assert buffer.applied == {"a": count}
+        return found
+
+    assert steps(900) == steps(9)
+
+
 def test_many_dependencies_that_come_one_by_one() -> None:
     """A message looks at each of its dependencies once, not at all of them whenever one is applied."""
 

@@ -251,7 +251,7 @@ class CausalBuffer:
         if origin.has_lanes:
             origin.remove(delivery)
             self._reach(log, delivery.position)
-            self._reach(origin.name, first[0] - 1 if (first := origin.first) else origin.arrived)
+            self._reach(origin.name, origin.first.position - 1 if origin.first else origin.arrived)
             if len(self._positions) >= self._progress._many:
                 self._progress._limit_memory()
         else:
@@ -461,8 +461,9 @@ class CausalBuffer:
         if origin is None or position > origin.arrived:
             return None
         if origin.has_lanes and name == origin.name:
-            name = origin.first[1] if origin.first else ""
-        first = self._first.get(name if origin.has_lanes else origin.name)
+            first = origin.first
+        else:
+            first = self._first.get(name if origin.has_lanes else origin.name)
         return first if first is not None and first.position <= position else None
 
     def _go_without(self, delivery: Delivery, held: Held, missing: dict[str, int]) -> None:

@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-from collections import deque
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime.order.version_vector import MAX_POSITION, VersionVector
@@ -28,9 +27,12 @@ class Delivery:
 
     __slots__ = (
         "_after",
+        "_earlier",
         "_held",
         "_lane_end",
+        "_later",
         "_next_in_lane",
+        "_number",
         "_origin",
         "late",
         "log",
@@ -38,6 +40,11 @@ class Delivery:
         "missing",
         "position",
     )
+
+    #: If its log has lanes: the messages of the log before and after it that are not applied, and how many have arrived before.
+    _earlier: Delivery | None
+    _later: Delivery | None
+    _number: int
 
     def __init__(self, message: Any, log: str, position: int, after: VersionVector, origin: Log) -> None:
         self.message = message
@@ -73,42 +80,44 @@ class Log:
         expected: the greatest position that may come next. After a refusal, this is the refused message.
         held: how many of its messages wait for others.
         held_bytes: their size.
+        first: the first message that is not applied, if the log has lanes. The others are linked to it.
     """
 
-    __slots__ = ("_done", "_open", "arrived", "expected", "has_lanes", "held", "held_bytes", "name")
+    __slots__ = ("_count", "_last", "arrived", "expected", "first", "has_lanes", "held", "held_bytes", "name")
 
     def __init__(self, name: str, has_lanes: bool, arrived: int) -> None:
         self.name = name
         self.has_lanes = has_lanes
         self.arrived = arrived
         self.expected = MAX_POSITION
-        self.held = self.held_bytes = 0
-        #: If it has lanes: position and lane of its messages, from the first one that is not applied.
-        self._open: deque[tuple[int, str]] = deque()
-        #: The positions of those that were applied before it.
-        self._done: set[int] = set()
-
-    @property
-    def first(self) -> tuple[int, str] | None:
-        """Position and lane of the first message that is not applied, if the log has lanes."""
-        return self._open[0] if self._open else None
+        self.held = self.held_bytes = self._count = 0
+        self.first: Delivery | None = None
+        self._last: Delivery | None = None
 
     @property
     def following(self) -> int:
-        """How many messages have arrived since that one."""
-        return len(self._open)
+        """How many messages have arrived since the first one that is not applied."""
+        return self._count - self.first._number if self.first else 0
 
     def append(self, delivery: Delivery) -> None:
         """Add the latest message."""
-        self._open += ((delivery.position, delivery.log),)
+        delivery._earlier, delivery._later, delivery._number = self._last, None, self._count
+        if self._last:
+            self._last._later = delivery
+        else:
+            self.first = delivery
+        self._last = delivery
+        self._count += 1
 
     def remove(self, delivery: Delivery) -> None:
         """Note that a message was applied. Another call changes nothing more."""
-        messages, done, position = self._open, self._done, delivery.position
-        if messages and messages[0][0] == position:
-            del messages[0]
-        elif messages and messages[0][0] < position:
-            done.add(position)
-        while done and (first := messages[0][0]) in done:
-            del messages[0]
-            done.remove(first)
+        earlier, later = delivery._earlier, delivery._later
+        if earlier:
+            earlier._later = later
+        elif self.first is delivery:
+            self.first = later
+        if later:
+            later._earlier = earlier
+        elif self._last is delivery:
+            self._last = earlier
+        delivery._earlier = delivery._later = None
