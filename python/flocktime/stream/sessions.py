@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_right
 from itertools import count
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Final
 
 from flocktime.stream.panes import Panes, Window
 from flocktime.stream.times import AFTER_ALL
@@ -15,6 +15,9 @@ if TYPE_CHECKING:
     from flocktime.stream.times import Microseconds, Numbers
 
 __all__ = ["Sessions"]
+
+#: A list has about so many sessions at most, because each one that is inserted or removed moves those after it.
+BLOCK: Final = 1_000
 
 
 class _Session(Window):
@@ -39,17 +42,32 @@ class _Key:
 
     Attributes:
         number: decides the order of keys whose sessions close at the same time.
-        starts: when the sessions begin.
-        expired: how many of the first sessions have expired. They are removed together, because each removal moves all others.
+        blocks: pairs of lists that are not empty: when sessions begin, and these sessions.
+        is_large: whether it had too many for one block.
     """
 
-    __slots__ = ("expired", "number", "sessions", "starts")
+    __slots__ = ("blocks", "is_large", "number")
 
     def __init__(self, number: int) -> None:
-        self.number = number
-        self.expired = 0
-        self.sessions: list[_Session] = []
-        self.starts: list[Any] = []
+        self.number, self.is_large = number, False
+        self.blocks: list[tuple[list[Any], list[_Session]]] = [([], [])]
+
+    def near(self, time: Any) -> tuple[list[Any], list[_Session]]:
+        """A block that has the last session up to a time and the next one, if they exist."""
+        blocks, half = self.blocks, BLOCK // 2
+        after = bisect_right(blocks, time, 1, key=lambda block: block[0][0])
+        starts, sessions = blocks[after - 1]
+        if len(starts) > BLOCK:
+            blocks[after - 1 : after] = (starts[:half], sessions[:half]), (starts[half:], sessions[half:])
+            return self.near(time)
+        if after < len(blocks) and starts[-1] <= time:
+            later_starts, later = blocks[after]
+            starts += later_starts[:1]
+            sessions += later[:1]
+            del later_starts[0], later[0]
+            if not later:
+                del blocks[after]
+        return starts, sessions
 
 
 class Sessions(Panes):
@@ -65,11 +83,11 @@ class Sessions(Panes):
 
     def add(self, record: Any, time: Any, _number: Any, key: Any, clock: Any) -> None:
         """Add a record to its session, and set ``missed``. An exception has changed nothing."""
-        end, add = time + self._gap, self.folding.add
+        end = time + self._gap
         own = self._keys.get(key) or _Key(self._created)
-        sessions, starts = own.sessions, own.starts
-        index = bisect_right(starts, time, own.expired)  # of the first session that begins after the record
-        session = sessions[index - 1] if index > own.expired and time < sessions[index - 1].end else None
+        starts, sessions = own.near(time) if own.is_large else own.blocks[0]
+        index = bisect_right(starts, time)  # of the first session that begins after the record
+        session = before if index and time < (before := sessions[index - 1]).end else None
         other = sessions[index] if index < len(sessions) and starts[index] < end else None
         if session is None:
             session, other = other, None
@@ -79,10 +97,11 @@ class Sessions(Panes):
             if is_late or self.open >= self.max_open:
                 self.missed = "late" if is_late else "full", ((self._scale.show(time), self._scale.show(end)),)
                 return
-            session = _Session(key, own.number, time, end, add(self.folding.create(), record, time))
+            session = _Session(key, own.number, time, end, self.folding.add(self.folding.create(), record, time))
+            own.is_large |= len(starts) >= BLOCK
             if self._created == own.number:
                 self._keys[key], self._created = own, own.number + 1
-            if index == own.expired or sessions[index - 1].closed:
+            if not index or before.closed:
                 session.closed, session.due = self._next(session, end, clock)
             sessions[index:index], starts[index:index] = (session,), (time,)
             self.open += 1
@@ -94,7 +113,7 @@ class Sessions(Panes):
                     other.end,
                     max(session.index, other.index),
                 )
-            state = add(state, record, time)
+            state = self.folding.add(state, record, time)
             if end > session.end:
                 if session.closed:  # it may be open again
                     session.closed, session.due = self._next(session, end, clock)
@@ -128,9 +147,9 @@ class Sessions(Panes):
         if session.due != at:
             return
         own = self._keys[session.key]
-        sessions, expired = own.sessions, own.expired + 1
         if not session.closed and session.end + self.delay <= at:
-            index = bisect_right(own.starts, session.start, own.expired)
+            starts, sessions = own.near(session.start) if own.is_large else own.blocks[0]
+            index = bisect_right(starts, session.start)
             if index < len(sessions):
                 sessions[index].due = self._next(sessions[index], sessions[index].end, at)[1]
             self.emit(session, "on-time", session.state)
@@ -141,13 +160,13 @@ class Sessions(Panes):
             return
         if session.changes:
             self.emit(session, "late", session.state)
-        if expired * 2 > len(sessions):
-            del sessions[:expired], own.starts[:expired]
-            expired = 0
-        own.expired = expired
+        starts, sessions = own.blocks[0]
+        del starts[0], sessions[0]
+        if not sessions:
+            del own.blocks[0]
         session.due = AFTER_ALL
         self.open -= 1
-        if not sessions:
+        if not own.blocks:
             del self._keys[session.key]
 
     def emit(self, window: Window, kind: Any, state: Any) -> None:
