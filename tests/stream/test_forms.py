@@ -10,7 +10,7 @@ import math
 from collections import namedtuple
 from collections.abc import Callable
 from datetime import UTC, datetime, timedelta
-from decimal import Decimal
+from decimal import Decimal, localcontext
 from fractions import Fraction
 from itertools import product
 from random import Random
@@ -371,3 +371,51 @@ def test_sums_of_decimals_are_exact() -> None:
     (pane,) = query.run([{"at": 0, "value": amount} for amount in amounts])
     assert str(pane.value["total"]) == "24691357802.246913578024691358"
     assert pane.value["mean"] == float(pane.value["total"]) / 4
+
+
+@pytest.mark.parametrize("lateness", [0, 60])
+def test_arrays_without_dimensions_are_keys(lateness: int) -> None:
+    """They have no hash, but count as their number, and a masked one as ``None``: in open windows and in closed ones."""
+    stream = fs.Stream(time="at", arrival="received", unit="s", max_delay=0)
+    query = stream.window(fs.Tumbling(10), by="key", lateness=lateness).agg(n=fs.count())
+    one, two = (
+        list(query.run({"at": 1, "received": received, "key": key} for received in (1, 2, 11) for key in keys))
+        for keys in ([7, None, (7, "a")], [np.array(7), np.ma.masked, (np.array(7), "a")])
+    )
+    assert one == two
+
+
+def test_empty_text_is_a_key() -> None:
+    """As in SQL, it differs from a missing one. A function makes the empty cells of a CSV file ``None``."""
+    records = [{"at": 1, "key": ""}, {"at": 1, "key": None}]
+    for by, keys in (("key", ["", None]), (lambda row: row["key"] or None, [None])):
+        query = fs.Stream(time="at", unit="s").window(fs.Tumbling(10), by=by).agg(n=fs.count())
+        assert [pane.key for pane in query.run(records)] == keys
+
+
+@pytest.mark.parametrize(
+    "window", [fs.Tumbling(60), fs.Tumbling(60, offset=30), fs.Tumbling("day", zone="UTC")], ids=repr
+)
+def test_each_nanosecond_counts(window: Any) -> None:
+    """With all windows, it decides which record is the last one, and whether one is too far ahead."""
+    stream = fs.Stream(time="at", arrival="received", unit="ns", max_delay=0, max_lead=1)
+    run = stream.window(window).agg(last=fs.last("at")).start()
+    aside, pane = run.feed({"at": at, "received": 0} for at in (5, 4, 1_000_000_001)) + run.finish()
+    assert (aside.reason, pane.value) == ("future", {"last": 5})  # type: ignore[union-attr]
+
+
+def test_times_do_not_depend_on_the_precision_of_decimals() -> None:
+    """A program may have set it to a few digits for its own calculations."""
+    query = fs.Stream(time="at", unit="s").window(fs.Tumbling(60, offset=30)).agg(n=fs.count())
+    with localcontext(prec=6):
+        assert [pane.start for pane in query.run([{"at": "1772366400.5"}])] == [1_772_366_370]
+
+
+@pytest.mark.parametrize("form", [np.int64, np.uint32, Decimal, str])
+def test_later_arrivals_alone_may_have_another_form(form: Callable[[int], Any]) -> None:
+    """They lead to the same outcomes, also if the first record has no time and the next one arrives before it."""
+    stream = fs.Stream(time="at", arrival="received", unit="s", max_delay=2)
+    run = stream.window(fs.Session(2), lateness=5).agg(n=fs.count()).start()
+    rows = [(None, 20), (1, 2), (20, 20), (15, form(22)), (30, form(30))]
+    found = run.feed({"at": at, "received": received} for at, received in rows) + run.finish()
+    assert [each.reason if isinstance(each, fs.Aside) else each.start for each in found] == ["bad", "late", 15, 20, 30]

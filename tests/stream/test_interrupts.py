@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import signal
 import sys
-from collections.abc import Callable, Iterator
+from collections.abc import AsyncIterator, Callable, Iterator
 from contextlib import suppress
 from decimal import Decimal
 from functools import partial
@@ -19,7 +19,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime import EventBuffer
 from tests.stream.test_properties import table
-from tests.support import Interrupter
+from tests.support import Interrupter, count_steps
 
 STREAM = fs.Stream(time="at", arrival="received", unit="s", max_delay=2, max_lead=9)
 WINDOWS = {
@@ -299,3 +299,47 @@ def test_a_merge_that_raises_is_none(triggers: dict[str, Any]) -> None:
     assert [rows[key, 0, -1, 3]["most"] for key in "ab"] == [None, 1]
     assert {type(aside.error) for aside in asides(found)} == {TypeError}
     assert run.report().counted == 6
+
+
+def test_a_merge_that_raises_costs_the_same_in_each_window() -> None:
+    """The windows share its error, whose traceback does not grow with their number."""
+
+    def steps(size: int) -> int:
+        run = STREAM.window(fs.Sliding(size, every=1)).agg(most=Largest()).start()
+        run.feed({"at": at, "received": at, "value": value} for at, value in enumerate(["n/a", 5]))
+        return count_steps(run.finish)
+
+    assert steps(200) < 11 * steps(20)
+
+
+@pytest.mark.parametrize("time", [12, None])
+def test_a_signal_loses_no_record_of_an_asynchronous_source(time: int | None) -> None:
+    """At any moment it ends the loop, also if the record is bad, and the run has each record that the source has given."""
+    query = WINDOWS["tumbling"].agg(n=fs.count())
+    records = [{"at": 1, "received": 1, "key": "a"}, {"at": time, "received": 12, "key": "a"}]
+
+    async def read_async(run: fs.Run, source: Iterator[Any], found: list[Any]) -> None:
+        async def given() -> AsyncIterator[Any]:
+            for record in source:
+                yield record
+
+        async for pane in run.panes_async(given(), aside=lambda _: None):
+            found += (pane,)
+
+    def limit(_signal: int, _frame: FrameType | None) -> None:
+        raise TimeLimit
+
+    at, was_interrupted = 0, True
+    while was_interrupted:
+        run, source, found = query.start(), iter(records), list[Any]()
+        interrupter = Interrupter("stream", at, lambda: limit(0, sys._getframe()))
+        sys.settrace(interrupter)
+        with pytest.raises((TimeLimit, StopIteration)) as end:
+            read_async(run, source, found).send(None)
+        sys.settrace(None)
+        was_interrupted = interrupter.left < 0
+        assert (end.type is TimeLimit) == was_interrupted, f"interrupted at opportunity {at}"
+        found += run.feed(source) + run.finish()
+        assert sum(row["n"] for row in table(found).values()) == 1 + (time is not None), at
+        at += 1
+    assert at > 50

@@ -13,6 +13,7 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime import Timestamp
+from flocktime.stream import sessions
 from tests.support import count_steps
 
 STREAM = fs.Stream(time="at", arrival="received", unit="s", max_delay=2)
@@ -262,3 +263,50 @@ def test_definitions_are_values() -> None:
     assert pickle.loads(pickle.dumps(one)) == one
     assert eval(repr(one), dict(vars(fs))) == one
     assert one != STREAM.window(fs.Tumbling(10)).agg(n=fs.count())
+
+
+def test_closed_windows_stay_within_max_open() -> None:
+    """If there is no room to remember their panes, each still has its result, and ``aside`` gets their late records."""
+    query = STREAM.window(fs.Sliding(50, every=1), by="key", lateness=100).agg(n=fs.count())
+    run = query.start(max_open=20)
+    found = run.feed(record(0, 0, key) for key in "abc") + run.tick(60)
+    assert (len(found), run.report().open) == (150, 18)
+    assert [aside.reason for aside in run.feed([record(0, 60)])] == ["full"]  # type: ignore[union-attr]
+    assert run.tick(160) == []
+    assert [pane.kind for pane in run.feed([record(157, 160)])] == ["late"]  # type: ignore[union-attr]
+
+
+def test_the_last_panes_are_not_in_memory_all_at_once() -> None:
+    """At the end, windows close as their panes are taken. ``finish`` returns those that are left."""
+    run = fs.Stream(time="at", unit="s").window(fs.Sliding(1_000, every=1), by="key").agg(n=fs.count()).start()
+    next(run.panes(record(0, 0, key) for key in "abc"))
+    assert run.report().open == 3
+    assert len(run.finish()) == 2_999
+
+
+def test_late_records_share_the_bounds_of_their_windows() -> None:
+    """A device that is an hour behind costs the same with 60 and with 600 windows a record, and all of them are named."""
+
+    def steps(size: int) -> int:
+        run = STREAM.window(fs.Sliding(size, every=1)).agg(n=fs.count()).start()
+        (aside,) = run.feed([record(-7, 3_600)])
+        assert aside.windows == tuple((end - size, end) for end in range(-6, size - 6))  # type: ignore[union-attr]
+        return count_steps(run.feed, [record(at, 3_600 + at) for at in range(128)])
+
+    assert steps(600) < 1.5 * steps(60)
+
+
+def test_sessions_may_come_in_any_order(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No list of a key grows with their number, which would cost the square, and the outcomes are those with one list."""
+    query = STREAM.window(fs.Session(3), lateness=150).agg(all=fs.collect("received"))
+    for seed in range(20):
+        random = Random(seed)
+        records = [record(received - random.randrange(-60, 160), received) for received in range(200)]
+        found = []
+        for block in (1_000, 4):
+            monkeypatch.setattr(sessions, "BLOCK", block)
+            run = query.start()
+            outcomes = run.feed(records)
+            assert all(len(starts) <= block + 2 for starts, _ in run._windows._keys[None].blocks)  # type: ignore[attr-defined]
+            found.append(outcomes + run.finish())
+        assert found[0] == found[1], seed

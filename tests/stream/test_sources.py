@@ -314,3 +314,19 @@ def test_a_negative_offset_is_that_of_the_window_before() -> None:
     assert fs.Tumbling(86_400, offset=-3600) == fs.Tumbling(86_400, offset=82_800)
     with pytest.raises(ValueError, match="less than size"):
         fs.Tumbling(60, offset=-60)
+
+
+@pytest.mark.parametrize(("ahead_s", "warnings"), [(0.2, 0), (3_600, 1)])
+def test_a_clock_that_is_a_little_ahead_is_not_logged(
+    ahead_s: float, warnings: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    """Timestamps stand still for a moment after each message of a host that is ahead. That is no reason for a warning."""
+    source = ManualSource()
+    buffer = buffer_at(source, 10_000)
+    source.step_back(us=int(ahead_s * 1_000_000))
+    run = PER_SECOND.start(stamped=True)
+    run.panes(buffer)
+    for _ in range(50):
+        buffer.push({"route": "/cart"})
+        run.feed(buffer.drain())
+    assert len(caplog.messages) == warnings

@@ -6,6 +6,8 @@ Each record changes one slice. When a window emits a pane, it merges its slices.
 
 from __future__ import annotations
 
+from functools import lru_cache, partial
+from itertools import chain
 from typing import TYPE_CHECKING, Any
 
 from flocktime.stream.merged import Merged
@@ -50,6 +52,11 @@ class Aligned(Panes):
         #: Those of them that a window to come may have.
         self._recent: dict[Any, Merged] = {}
         self._has_corrections = self._early is not None or self.keep > self.delay
+        #: The latest window that takes no corrections, because ``max_open`` left no room for its panes.
+        self._forgotten = BEFORE_ALL
+        #: The bounds of windows that miss records, in blocks of so many, because one late record may name thousands.
+        self._block = min(self._count, 64)
+        self._spans = lru_cache(512)(partial(_spans, scale, self.step, self._count, self._block))
 
     def add(self, record: Any, time: Any, number: Any, key: Any, clock: Any) -> None:
         """Add a record to the windows of a slice, and set ``missed``. An exception has changed nothing."""
@@ -71,7 +78,7 @@ class Aligned(Panes):
         open_from = max(first, self._open_from, self._passed(clock, self.delay))
         #: The windows that emit a pane because of this record.
         changed = range(first, end if self._early else min(open_from, end))
-        if is_new and self.open + self._untracked(key, changed) >= self.max_open:
+        if first <= self._forgotten or (is_new and self.open + self._untracked(key, changed) >= self.max_open):
             self.missed = "full", self._missed(number, end)
             return
         state = self.folding.add(self.folding.create() if is_new else states[key], record, time)
@@ -91,7 +98,7 @@ class Aligned(Panes):
         self.records += 1
         self.missed = missed
         if is_plain:
-            self.plain[number] = states
+            self.plain[number] = states, None
         for window in windows:
             self._changed(window, None, clock)
 
@@ -109,7 +116,8 @@ class Aligned(Panes):
         return self._scale.show(start), self._scale.show(end), self._scale.epoch(start)
 
     def _missed(self, first: int, end: int) -> tuple[tuple[Any, Any], ...]:
-        return tuple(self._bounds(number)[:2] for number in range(first, end))
+        blocks = map(self._spans, range(first - first % self._block, end, self._block))
+        return tuple(chain.from_iterable(blocks))[first % self._block :][: end - first]
 
     def _begin(self, number: int, first: int, open_from: int) -> None:
         """Plan the first windows of a new slice."""
@@ -156,14 +164,16 @@ class Aligned(Panes):
                 self._merged_of(key).include(number)
         states = self._states(number)
         found: list[Pane | Aside] = []
-        if self._has_corrections:
+        has_room = self._count == 1 or number in self._tracked or self.open + len(states) <= self.max_open
+        if self._has_corrections and has_room:
             for key, state in states.items():
                 window = self._track(key, number, closed=False)
                 if not window.closed:
                     self.emit(window, "on-time", state)
             if states and self._count == 1 == self._counts[1]:
-                self.corrected[number] = states, self._tracked[number]
+                self.plain[number] = states, self._tracked[number]
         else:
+            self._forgotten = number
             start, end, epoch = self._bounds(number)
             value_of = self.folding.value
             for key, state in states.items():
@@ -183,7 +193,7 @@ class Aligned(Panes):
         for window in tracked.values():
             if window.changes:
                 self.emit(window, "late", self._state(window))
-        self.corrected.pop(number, None)
+        self.plain.pop(number, None)
         oldest = number + 1 - self._count
         states = self.slices.get(oldest, {})
         if self._count > 1:
@@ -248,3 +258,8 @@ class Aligned(Panes):
             return self.slices[window.number][window.key]
         part: Any = self._merged[window.key].reach(window.number)
         return part[1]
+
+
+def _spans(scale: Microseconds | Numbers, step: Any, count: int, many: int, first: int) -> list[tuple[Any, Any]]:
+    """When so many windows begin and end, from the one with the number ``first``."""
+    return [(scale.show((end - count) * step), scale.show(end * step)) for end in range(first + 1, first + 1 + many)]

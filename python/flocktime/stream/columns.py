@@ -6,7 +6,7 @@ CSV files have text in all columns, pandas marks missing values as NaN, NumPy ha
 
 from __future__ import annotations
 
-from decimal import Decimal, InvalidOperation
+from decimal import Context, Decimal, InvalidOperation
 from operator import is_, itemgetter
 from typing import TYPE_CHECKING, Any, Final
 
@@ -18,6 +18,7 @@ if TYPE_CHECKING:
     Column = str | Callable[[Any], Any]
 
 __all__ = [
+    "EXACT",
     "NUMBERS",
     "check_column",
     "getter",
@@ -32,6 +33,8 @@ __all__ = [
 
 #: The types of most values, which are calculated with as they are.
 NUMBERS: Final = frozenset((int, float))
+#: How ``Decimal`` is calculated with, whatever precision the program has set. More digits would take much memory.
+EXACT: Final = Context(prec=1_000)
 
 
 def check_column(name: str, column: Any) -> None:

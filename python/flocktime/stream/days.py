@@ -6,7 +6,7 @@ from datetime import date, datetime, time, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from flocktime.stream.times import _MICROSECOND, _START
+from flocktime.stream.times import _START
 
 __all__ = ["Days"]
 
@@ -23,7 +23,7 @@ class Days:
 
     Args:
         window: says which slices, and in which zone.
-        scale: that of the ticks, which are microseconds.
+        scale: that of the ticks.
     """
 
     def __init__(self, window: Any, scale: Any) -> None:
@@ -38,7 +38,8 @@ class Days:
     def __rfloordiv__(self, ticks: Any) -> int:
         start, end, number = self._latest
         if not start <= ticks < end:
-            day = (_START + self._scale.moved(ticks, 0) * _MICROSECOND).astimezone(self._zone)
+            seconds = self._scale.moved(ticks, 0) // self._scale.ticks(_SECOND)
+            day = (_START + seconds * _SECOND).astimezone(self._zone)
             # The first day of year 1 was a Monday.
             number = (day.toordinal() - 1) // self._length if self._length else day.year * 12 + day.month - 1
             number += self._scale.epoch(ticks) * _EPOCH
@@ -63,4 +64,4 @@ class Days:
 
     def _shown(self, local: datetime) -> list[int]:
         """The first and the last time when clocks show a time. If they skip it, the last one is when it would have been."""
-        return sorted((local.replace(fold=fold) - _START) // _MICROSECOND for fold in (0, 1))
+        return sorted(self._scale.ticks(local.replace(fold=fold) - _START) for fold in (0, 1))

@@ -7,13 +7,13 @@ parts.
 from __future__ import annotations
 
 from dataclasses import dataclass
-from decimal import Context, Decimal
+from decimal import Decimal
 from itertools import chain
 from operator import gt, itemgetter, lt
-from typing import TYPE_CHECKING, Any, Final, Protocol
+from typing import TYPE_CHECKING, Any, Protocol
 
 from flocktime._common.interrupts import raise_interrupt
-from flocktime.stream.columns import NUMBERS, check_column, getter, number, plain, unlimited
+from flocktime.stream.columns import EXACT, NUMBERS, check_column, getter, number, plain, unlimited
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -40,10 +40,6 @@ __all__ = [
     "min",
     "sum",
 ]
-
-
-#: How ``Decimal`` is added. Beyond so many digits, an amount is probably wrong, and would take much memory.
-EXACT: Final = Context(prec=1_000)
 
 
 class Fold(Protocol):
@@ -389,12 +385,13 @@ class _Failed:
     """The state of a fold whose ``merge`` has raised an exception."""
 
     error: Exception
+    trace: Any
 
 
 def _checked(result: Callable[[Any], Any]) -> Callable[[Any], Any]:
     def checked(state: Any) -> Any:
         if type(state) is _Failed:
-            raise state.error
+            raise state.error.with_traceback(state.trace)  # else each window would make the traceback longer
         return result(state)
 
     return checked
@@ -408,7 +405,7 @@ def _guarded(merge: Merge) -> Merge:
             return merge(earlier, later)
         except Exception as error:
             raise_interrupt(error)
-            return _Failed(error)
+            return _Failed(error, error.__traceback__)
 
     return merge_parts
 

@@ -63,8 +63,8 @@ class Panes:
         outcomes: what was found and not returned yet.
         slices: the states of the folds, by slice and key, if windows have slices.
         step: the length of a slice.
-        plain: those slices in which a record changes nothing else.
-        corrected: closed slices in which each record leads to a pane, and changes nothing else: their states and windows.
+        plain: the states of those slices in which a record changes nothing else. Closed ones have their windows beside them,
+            because each record leads to a pane.
     """
 
     def __init__(self, windowed: Windowed, scale: Microseconds | Numbers, folding: Folding, max_open: int) -> None:
@@ -79,16 +79,20 @@ class Panes:
         self.missed: Missed | None = None
         self.outcomes: deque[Pane | Aside] = deque()
         self.slices: dict[int, dict[Any, Any]] = {}
-        self.plain: dict[int, dict[Any, Any]] = {}
-        self.corrected: dict[int, tuple[dict[Any, Any], dict[Any, Window]]] = {}
+        self.plain: dict[int, tuple[dict[Any, Any], dict[Any, Window] | None]] = {}
         self.due = self.step = AFTER_ALL
         #: A heap of ``(time, whether it is for a trigger, what)``: a planned session, or the number of another window or trigger.
         self._agenda: list[tuple[Any, bool, Any]] = []
         #: The windows that wait for ``Every``: open ones, and closed ones.
         self._waiting: tuple[dict[Window, None], dict[Window, None]] = ({}, {})
 
-    def advance(self, clock: Any) -> None:
-        """Do what is due when the log clock reaches a time, in the order of the times. At the end, no trigger fires."""
+    def advance(self, clock: Any, most: int = 0) -> None:
+        """Do what is due when the log clock reaches a time, in the order of the times. At the end, no trigger fires.
+
+        Args:
+            clock: the time.
+            most: stop when so many outcomes wait; 0: never.
+        """
         agenda = self._agenda
         while agenda and agenda[0][0] <= clock:
             at, is_trigger, what = agenda[0]
@@ -97,11 +101,14 @@ class Panes:
             elif clock < AFTER_ALL:
                 self._fire(what)
             heappop(agenda)  # all that was planned meanwhile is later
+            if most and len(self.outcomes) >= most:
+                break
         self.due = agenda[0][0] if agenda else AFTER_ALL
 
-    def finish(self) -> None:
-        """Close all windows, because nothing follows."""
-        self.advance(2 * AFTER_ALL)  # they may end later than AFTER_ALL
+    def finish(self, most: int = 0) -> bool:
+        """Close windows as ``advance`` does, because nothing follows. Returns whether all are closed."""
+        self.advance(2 * AFTER_ALL, most)  # they may end later than AFTER_ALL
+        return not self._agenda
 
     def _plan(self, at: Any, what: Any, is_trigger: bool = False) -> None:
         if at < self.due:  # noqa: PLR1730  # min() takes four times as long

@@ -175,7 +175,8 @@ class Query:
             records: any iterable, or an ``EventBuffer``, which is read until it is closed and empty.
             aside: called with each record that is missing in a window. ``None``: the 1st, 10th, 100th … are logged.
             max_open: how many aggregates are kept in memory, one for each key and window. Beyond it, records of new
-                windows go to ``aside``. With ``lateness``, sliding windows count when they close.
+                windows go to ``aside``. With ``lateness``, sliding windows count when they close; without room then,
+                their late records go to ``aside``.
 
         Raises:
             WrongTime: the first record shows that the definition is wrong.

@@ -41,8 +41,11 @@ MAX_OPEN: Final = 1_000_000
 #: After so many calls with the same time, an event buffer's clock is reported. Two calls take more than a microsecond.
 STANDSTILL: Final = 10
 
+#: At the end, a run that yields panes closes no further window while so many of them wait.
+BATCH: Final = 1_000
+
 #: The types of most keys, which are used as they are.
-PLAIN: Final = frozenset((str, int))
+PLAIN: Final = frozenset((str, int, type(None)))
 #: The types of times that are used as they are. ``None`` is an error, whatever the others look like.
 USABLE: Final = NUMBERS | {type(None)}
 
@@ -92,6 +95,8 @@ class Run:
         self._steps_back = 0
         #: The log clock at the last call with an event buffer's timestamps, and how many calls before had the same one.
         self._standstill: tuple[Any, int] = (None, 0)
+        #: The clock of the event buffer, if the run reads one itself.
+        self._issuer: Any = None
         self._is_sorted = True
         self._is_unit_checked = stream.unit is None
         self._missed = {"late": 0, "partly": 0, "future": 0, "full": 0, "bad": 0}
@@ -147,12 +152,17 @@ class Run:
         """Warn if the timestamps of an event buffer do not advance from call to call.
 
         A clock never issues an earlier timestamp than before. So if its host sets the time back, it issues the same time with
-        a greater counter until the host's time has caught up.
+        a greater counter until the host's time has caught up. It does so for less than a second after each timestamp of a
+        host that is a little ahead.
         """
         if self._stamped and self._clock != BEFORE_ALL:
             time, calls = self._standstill
             self._standstill = self._clock, calls + 1 if time == self._clock else 0
-            if self._standstill[1] == STANDSTILL:
+            if self._standstill[1] != STANDSTILL:
+                return
+            if self._issuer and self._issuer.offset_of(self._issuer.last or Timestamp.MIN).total_seconds() < 1:
+                self._standstill = None, 0
+            else:
                 _log.warning(
                     "the timestamps of the event buffer stand still at %s, and no window closes: the time of its host was "
                     "probably set back. They go on when it has caught up",
@@ -161,13 +171,17 @@ class Run:
 
     def finish(self) -> list[Pane | Aside]:
         """Say that nothing follows, so that all windows close. After an exception, another call goes on."""
-        self._finish()
+        for _ in self._finish():
+            pass
         return self._take()
 
-    def _finish(self) -> None:
+    def _finish(self) -> Iterator[None]:
+        """Close all windows, but pause whenever many outcomes wait, so that they need not be in memory all at once."""
         self._add_pending()
         self._is_finished = True
-        self._windows.finish()
+        while not self._windows.finish(len(self._windows.outcomes) + BATCH):
+            yield
+        yield
 
     def panes(self, records: Iterable[Any], *, aside: Callable[[Aside], object] | None = None) -> Iterator[Pane]:
         """Yield the panes of all records, as ``Query.run`` does.
@@ -192,8 +206,9 @@ class Run:
         self._check_source(records)
         return panes_async(self, records, aside)
 
-    def _check_source(self, records: object) -> None:
-        if is_buffer(records) and not self._stamped:
+    def _check_source(self, records: Any) -> None:
+        self._issuer = records.clock if is_buffer(records) else None
+        if self._issuer is not None and not self._stamped:
             raise ValueError("an EventBuffer returns pairs (timestamp, record): call start(stamped=True)")
 
     def report(self) -> Report:
@@ -234,13 +249,14 @@ class Run:
         Most records change only the aggregate of their key in one slice. They are handled here without a method call, which
         would take as long as all the rest. See ``panes.py`` for how exceptions of signal handlers lose nothing.
         """
-        if self._is_finished:
-            for _ in records:
-                raise ValueError("the run is finished: start another one")
-            return
         pending = self._pending
         if pending:
             records = chain(pending, records)
+        if self._is_finished:
+            self._pending = ()
+            for _ in records:
+                raise ValueError("the run is finished: start another one")
+            return
         time_name, arrival_name, key_name = self._columns
         get_time, get_arrival, get_key = map(getter, self._columns)
         if self._is_history:
@@ -250,10 +266,10 @@ class Run:
         has_names = is_plain and all(isinstance(column, str) for column in self._columns)
         read, stamped = self._read, self._stamped
         stamp: Any = None
-        kind: Any = None  # the type of the latest time
-        offset, read_stamp = self._scale.offset, self._scale.read
-        windows, found, plain, step = self._windows, self._windows.outcomes, self._windows.plain, self._windows.step
-        corrected, emit = windows.corrected, windows.emit
+        kind = arrival_kind = None  # the types of the latest time and arrival
+        is_scaled, read_stamp = self._scale.offset or self._unit == "ns", self._scale.read
+        windows = self._windows
+        found, plain, step, emit = windows.outcomes, windows.plain.get, windows.step, windows.emit
         add, create, max_open = windows.folding.add, windows.folding.create, windows.max_open
         counts = windows.folding.counts
         clock, due, lead = self._clock, windows.due, self._accepted_lead
@@ -272,7 +288,7 @@ class Run:
                         if stamped:
                             stamp, record = given
                         if read is None:
-                            time = arrival = read_stamp(stamp) if offset or stamp.epoch else stamp.physical_us
+                            time = arrival = read_stamp(stamp) if is_scaled or stamp.epoch else stamp.physical_us
                             key = record[key_name] if has_key_name else get_key(record)
                         else:
                             time, arrival, key = read(record, stamp)
@@ -280,38 +296,43 @@ class Run:
                     self._refuse(position, record, error)
                 else:
                     try:
-                        if type(time) is not kind:
+                        if type(time) is not kind or type(arrival) is not arrival_kind:
                             if is_plain and not USABLE.issuperset((type(time), type(arrival))):
                                 self._is_plain = False
                                 return
-                            if not self._is_unit_checked:
+                            if not self._is_unit_checked and not self._scale.explain(time, arrival):
                                 self._check_units(time, arrival)
-                            kind = type(time)
-                        if clock <= arrival < due:
+                            kind, arrival_kind = type(time) if self._is_unit_checked else None, type(arrival)
+                        if clock <= arrival and arrival < due:  # noqa: PLR1716  # a chain takes longer
                             clock = arrival
-                            if (number := time // step) in plain and (time <= arrival or time - arrival <= lead):
-                                states = plain[number]
-                                if key in states:
-                                    states[key] = states[key] + 1 if counts else add(states[key], record, time)
-                                    done = position
+                            parts = plain(number := time // step)
+                            if parts is not None and (time <= arrival or time - arrival <= lead):
+                                states, tracked = parts
+                                try:
+                                    state = states.get(key, states)
+                                except TypeError:  # NumPy's masked value has no hash, nor has an array of one number
+                                    state = states
+                                if state is not states:
+                                    if tracked is None:
+                                        states[key] = state + 1 if counts else add(state, record, time)
+                                        done = position
+                                        continue
+                                    window = tracked[key]
+                                    states[key] = state = state + 1 if counts else add(state, record, time)
+                                    window.changes += 1
+                                    self._clock, windows.records = clock, position + 1
+                                    emit(window, "late", state)
+                                    self._pending = ()
+                                    yield
+                                    position, clock, due = windows.records - 1, self._clock, windows.due
+                                    steps_back = self._steps_back
                                     continue
-                                if windows.open < max_open and (type(key) in PLAIN or plain_key(key) is key):
+                                is_usable = type(key) in PLAIN or plain_key(key) is key
+                                if tracked is None and windows.open < max_open and is_usable:
                                     states[key] = add(create(), record, time)
                                     windows.open += 1
                                     done = position
                                     continue
-                            elif number in corrected and key in corrected[number][0]:
-                                states, tracked = corrected[number]
-                                window = tracked[key]
-                                states[key] = state = add(states[key], record, time)
-                                window.changes += 1
-                                self._clock, windows.records = clock, position + 1
-                                emit(window, "late", state)
-                                self._pending = ()
-                                yield
-                                position, clock, due = windows.records - 1, self._clock, windows.due
-                                lead, steps_back = self._accepted_lead, self._steps_back
-                                continue
                         else:
                             time, clock = self._arrive(time, arrival, clock)
                             number = time // step
@@ -325,9 +346,7 @@ class Run:
                             if windows.missed:
                                 self._put_aside(position, record, *windows.missed, lead=time - clock)
                     except Exception as error:
-                        if is_plain and type(arrival) not in USABLE:
-                            self._is_plain = False
-                            return
+                        raise_interrupt(error)  # also if the record has an error of its own
                         self._refuse(position, record, self._scale.explain(time, arrival) or error)
                 self._clock, done = clock, position
                 if found:
@@ -379,7 +398,7 @@ class Run:
         if arrival != time and not self._is_history:
             times["arrival"] = arrival
         for name, each in times.items():
-            number = self._scale.seconds(self._scale.check(each)) * UNITS[unit]
+            number = self._scale.seconds(each) * UNITS[unit]
             likely = next((other for other, second in UNITS.items() if 1e9 <= number / second < 1e10), unit)
             if likely != unit:
                 message = "%s %s is not from 2001 to 2286 with unit=%r: is the unit %r?"

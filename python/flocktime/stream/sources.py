@@ -77,8 +77,7 @@ def _remove(waiting: deque[Pane | Aside], outcome: Aside) -> None:
 
 def _at_the_end(run: Run) -> Iterator[None]:
     """Close all windows. If no record could be used, the definition is probably wrong."""
-    run._finish()
-    yield
+    yield from run._finish()
     report = run.report()
     if report.bad == report.records > 0:
         record, error = run._first_bad
@@ -142,10 +141,12 @@ async def _steps_async(run: Run, records: AsyncIterable[Any] | EventBuffer) -> A
     """Read all records and close all windows, but pause whenever there may be outcomes."""
     from asyncio import sleep  # takes longer to import than this package
 
+    run._add_pending()
     yield
     if not isinstance(records, EventBuffer):
         async for record in records:
-            for _ in run._steps([record]):
+            run._pending += (record,)  # before any call, at which a signal handler could raise an exception
+            for _ in run._steps(()):
                 yield
     else:
         has_event = partial(records._has, 1, records._generation())

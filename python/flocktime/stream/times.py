@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import _show
-from flocktime.stream.columns import NUMBERS, getter, is_missing, number_of_text, unlimited
+from flocktime.stream.columns import EXACT, NUMBERS, getter, is_missing, number_of_text, unlimited
 
 if TYPE_CHECKING:
     from collections.abc import Callable
@@ -67,7 +67,7 @@ def microseconds(duration: Duration) -> int:
 
 
 class Microseconds:
-    """A scale whose ticks are microseconds.
+    """A scale whose ticks are microseconds, or nanoseconds if that is the unit.
 
     Each epoch of timestamps has a part of the scale for itself: a time of a higher epoch is greater than all times of lower
     ones. Windows begin at multiples of the same number in all epochs.
@@ -78,11 +78,10 @@ class Microseconds:
         offset: when windows begin, in seconds after a multiple of ``step``. It is tick 0.
     """
 
-    #: What a tick is.
-    _tick = "us"
-
     def __init__(self, unit: str | None, step: Duration = 0, offset: Duration = 0) -> None:
         self._unit = unit
+        #: What a tick is, and how many make a microsecond.
+        self._tick, self.per_microsecond = ("ns", 1_000) if unit == "ns" else ("us", 1)
         self.offset = self.ticks(offset)
         self._epoch = (self.ticks(step) or 1) << 80
 
@@ -107,7 +106,7 @@ class Microseconds:
         moment = self.moved(ticks, 0) + self.offset
         if self._unit is None:
             return _START + timedelta(microseconds=max(_FIRST, min(moment, _LAST)))
-        return _units(moment, self._unit)
+        return moment if self._unit == self._tick else _units(moment, self._unit)
 
     def read(self, value: Any) -> Any:
         """Convert a time to ticks.
@@ -117,10 +116,10 @@ class Microseconds:
             TypeError, ValueError: it is no time.
         """
         if isinstance(value, Timestamp):
-            return value.physical_us + value.epoch * self._epoch - self.offset
+            return value.physical_us * self.per_microsecond + value.epoch * self._epoch - self.offset
         if self._unit is None:
             return _since_1970(value) - self.offset
-        return _whole_microseconds(_number(value, self._unit), UNITS[self._unit]) - self.offset
+        return _whole_ticks(_number(value, self._unit), UNITS[self._tick] // UNITS[self._unit]) - self.offset
 
     def check(self, ticks: Any) -> Any:
         """Return a time that ``read`` has checked."""
@@ -244,17 +243,17 @@ def _rounded_down(number: Any) -> Any:
     return found if found <= number or found != int(found) else math.nextafter(found, -math.inf)
 
 
-def _whole_microseconds(number: float | Decimal, second: int) -> int:
-    """The microseconds of a number of units, rounded down.
+def _whole_ticks(number: float | Decimal, ticks: int) -> int:
+    """The ticks of a number of units that have so many each, rounded down.
 
     A ``float`` counts as the decimal number that it shows: 0.3 s are 300,000 µs, although the ``float`` is a little less.
     """
     if isinstance(number, Decimal):
-        return math.floor(number * 1_000_000 / second)
+        return math.floor(EXACT.multiply(number, ticks))
     if not isinstance(number, float):
-        return int(number * 1_000_000 // second)
-    found = round(number * 1_000_000 / second)
-    return found if found * second / 1_000_000 <= number else found - 1
+        return math.floor(number * ticks)
+    found = round(number * ticks)
+    return found if found / ticks <= number else found - 1
 
 
 def _units(microseconds: Any, unit: str) -> Any:
