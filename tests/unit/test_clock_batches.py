@@ -53,7 +53,8 @@ def test_a_batch_has_a_limit(n: int, manual_clock: Clock) -> None:
 @pytest.mark.parametrize("n", [1.0, "1", None, [1]])
 def test_the_size_of_a_batch_is_an_int(n: Any, manual_clock: Clock) -> None:
     """Other types are refused with a ``TypeError``."""
-    with pytest.raises(TypeError, match=rf"^n must be an int, not {type(n).__name__}$"):
+    shown = f" '{n}'" if isinstance(n, str) else ""
+    with pytest.raises(TypeError, match=rf"^n must be an int, not {type(n).__name__}{shown}$"):
         manual_clock.now_many(n)
 
 

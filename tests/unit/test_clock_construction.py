@@ -252,3 +252,25 @@ def test_numbers_of_other_kinds_are_accepted() -> None:
     assert seconds("round", four, 0, 4) == seconds("round", Decimal(4), 0, 4) == 4
     with pytest.raises(ValueError, match="fanout must be from 1 to 3, got 4"):
         integer("fanout", four, 1, 3)
+
+
+@pytest.mark.parametrize("unit", ["ns", "us", "ms", "s", "h", "D"])
+def test_durations_of_numpy_are_converted(unit: str) -> None:
+    """They mean the same in each unit. A number of nanoseconds is never taken for seconds, nor a moment for a duration."""
+    numpy = pytest.importorskip("numpy")
+    day = numpy.timedelta64(1, "D").astype(f"timedelta64[{unit}]")
+    assert seconds("round", day) == 86_400
+    clock = Clock(source=ManualSource(start_us=NOW_US), max_drift=day)
+    clock.update(stamp(NOW_US + 86_400_000_000))
+    with pytest.raises(ValueError, match="the drift limit is 86400 s"):
+        clock.update(stamp(NOW_US + 86_400_000_001))
+    for wrong in (numpy.datetime64(1, unit), numpy.timedelta64(1, "M"), numpy.timedelta64("NaT", unit)):
+        with pytest.raises((TypeError, ValueError), match="max_drift must be a number of seconds"):
+            Clock(max_drift=wrong)
+
+
+def test_settings_that_are_still_text_are_shown() -> None:
+    """The error has the value, by which the setting can be found."""
+    for name in ("max_drift", "epoch"):
+        with pytest.raises(TypeError, match=f"{name} must be .*, not str '500ms'"):
+            Clock(**{name: "500ms"})  # type: ignore[arg-type]

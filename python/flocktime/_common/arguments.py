@@ -21,12 +21,23 @@ MAX_REASON = 200
 _MICROSECOND = timedelta(microseconds=1)
 
 
+def _no_number(name: str, wanted: str, value: Any) -> TypeError:
+    """An argument has another type. Text is shown, because it usually is a setting that was not converted."""
+    shown = f" {_show(value)}" if isinstance(value, str) else ""
+    return TypeError(f"{name} must be {wanted}, not {type(value).__name__}{shown}")
+
+
+def _numpy_kind(value: Any) -> str:
+    """``"m"`` for a duration of NumPy, ``"M"`` for a moment. ``float`` takes their nanoseconds for plain numbers."""
+    return getattr(getattr(value, "dtype", None), "kind", "")
+
+
 def checked_int(name: str, value: Any) -> int:
     """``value`` as an int, also if it is one of NumPy. ``TypeError`` for any other type, floats included."""
     try:
         return operator.index(value)
     except TypeError:
-        raise TypeError(f"{name} must be an int, not {type(value).__name__}") from None
+        raise _no_number(name, "an int", value) from None
 
 
 def checked_bool(name: str, value: Any) -> bool:
@@ -52,18 +63,24 @@ def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
 
 def number(name: str, value: Any, wanted: str = "a number") -> float:
     """``value`` as a float, also if it is a ``Decimal`` or of NumPy. ``TypeError`` for any other type."""
-    if isinstance(value, bool) or not hasattr(type(value), "__float__"):
-        raise TypeError(f"{name} must be {wanted}, not {type(value).__name__}")
+    if isinstance(value, bool) or not hasattr(type(value), "__float__") or _numpy_kind(value) in ("m", "M"):
+        raise _no_number(name, wanted, value)
     try:
         return float(value)
     except OverflowError:
         return math.inf  # for the caller's limit
 
 
+def _number_of_seconds(name: str, value: Any) -> float:
+    """The seconds of a number, or of a duration of NumPy in any unit that has a fixed length."""
+    if _numpy_kind(value) == "m" and not str(value.dtype).endswith(("M]", "Y]")):
+        value = value / value.dtype.type(1, "s")
+    return number(name, value, "a number of seconds or a timedelta")
+
+
 def seconds(name: str, value: float | timedelta, least: float = -math.inf, most: float = math.inf) -> float:
     """A duration in seconds from ``least`` to ``most``, both inclusive."""
-    wanted = "a number of seconds or a timedelta"
-    found = value.total_seconds() if isinstance(value, timedelta) else number(name, value, wanted)
+    found = value.total_seconds() if isinstance(value, timedelta) else _number_of_seconds(name, value)
     if not least <= found <= most:  # also true of NaN
         limits = "a number of seconds" if math.isinf(most) else f"from {least:g} to {most:g} seconds"
         raise ValueError(f"{name} must be {limits}, got {found!r}")
@@ -138,7 +155,7 @@ def seconds_us(name: str, value: Any, negative: bool = False) -> int:
         microseconds = to_delta_us(value)
     else:
         if not isinstance(value, int) or isinstance(value, bool):
-            value = number(name, value, "a number of seconds or a timedelta")
+            value = _number_of_seconds(name, value)
         if isinstance(value, float) and math.isnan(value):
             raise ValueError(f"{name} must be a number of seconds, got {_show(value)}")
         if abs(value) > MAX_SECONDS:  # an int of any size compares without overflow
