@@ -166,6 +166,16 @@ def test_from_str_and_from_hex_name_each_other() -> None:
         Timestamp.from_hex(str(Timestamp(5)))
 
 
+def test_errors_for_ordinary_times_say_what_to_do() -> None:
+    """A time in ISO 8601, in nanoseconds or without a zone is refused with its value and the conversion."""
+    with pytest.raises(InvalidTimestamp, match="got '2026-01-01T00:00:00Z'. Timestamp.from_datetime"):
+        Timestamp.from_str("2026-01-01T00:00:00Z")
+    with pytest.raises(InvalidTimestamp, match=f"got {NOW_US}000. Divide nanoseconds by 1000"):
+        Timestamp(NOW_US * 1000)
+    with pytest.raises(InvalidTimestamp, match="not naive, got 2026-01-01T00:00:00"):
+        Timestamp.from_datetime(datetime(2026, 1, 1))
+
+
 def test_a_datetime_is_exact_to_the_microsecond() -> None:
     """Every microsecond converts back, because no float is involved."""
     for physical_us in (*range(NOW_US, NOW_US + 1_000_000, 9_973), MAX_PHYSICAL - 1, MAX_PHYSICAL):

@@ -7,7 +7,7 @@ and copies: its message is the only positional argument, and its evidence is in 
 from __future__ import annotations
 
 import os
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 from flocktime._common import export_from
 
@@ -197,6 +197,8 @@ def _show(value: object) -> str:
     """A short ``repr`` that never raises, because hostile input ends up in messages and logs."""
     if isinstance(value, int) and value.bit_length() > 256:
         return f"an int of {value.bit_length()} bits"
+    if type(value) is datetime and value.tzinfo is None:
+        return value.isoformat()
     if isinstance(value, str | bytes | bytearray):
         return ascii(value) if len(value) <= 64 else f"{value[:48]!a}... (length {len(value)})"
     return ascii(value) if isinstance(value, int | float | timedelta | None) else f"a {type(value).__name__}"
@@ -270,6 +272,10 @@ def _invalid(form: str, reason: str, position: int | None, value: object) -> Inv
         message += ". Timestamp.from_hex converts 32 hexadecimal digits"
     if isinstance(value, str) and (form, len(value)) == ("hex", 51):
         message += ". Timestamp.from_str converts the text of a timestamp"
+    if isinstance(value, str) and form == "str" and value[:4].isdigit() and value[4:5] == "-":
+        message += ". Timestamp.from_datetime(datetime.fromisoformat(text)) converts a time"
+    if isinstance(value, int) and reason.startswith("physical_us") and 10**18 <= value < 10**19:
+        message += ". Divide nanoseconds by 1000"
     return InvalidTimestamp(message, form=form, reason=reason, position=position)
 
 
