@@ -141,3 +141,18 @@ def test_the_standard() -> None:
     answer = validator(FlocktimeMiddleware(validator(app), Clock()))(environ, lambda *_: print)
     assert list(answer) == [b"done"]
     answer.close()  # type: ignore[attr-defined]
+
+
+def test_the_middleware_of_the_other_interface() -> None:
+    """Both have the same name. Each refuses an application of the other one, names its module, and accepts all others."""
+    from fastapi import FastAPI
+
+    from flocktime.integrations import asgi
+
+    with pytest.raises(TypeError, match="from flocktime.integrations.asgi"):
+        FlocktimeMiddleware(FastAPI(), Clock())  # type: ignore[arg-type]
+    with pytest.raises(TypeError, match="from flocktime.integrations.wsgi"):
+        asgi.FlocktimeMiddleware(flask.Flask("orders"), Clock())  # type: ignore[arg-type]
+    for either in (lambda *_: [], max):  # the second one has no signature
+        FlocktimeMiddleware(either, Clock())
+        asgi.FlocktimeMiddleware(either, Clock())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import logging
+from inspect import signature
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import LeaseExpired, NotReady
@@ -13,12 +14,30 @@ from flocktime.integrations.refusals import is_new
 if TYPE_CHECKING:
     from flocktime import Clock, Flock
 
-__all__ = ["UNAVAILABLE", "accept_request"]
+__all__ = ["UNAVAILABLE", "accept_request", "check_interface"]
 
 #: The headers of such an answer with HTTP. The client may try again after a second.
 UNAVAILABLE: Final = (("retry-after", "1"), ("content-type", "text/plain"), ("content-length", "0"))
 
 _logger = logging.getLogger("flocktime")
+
+
+def check_interface(app: Any, interface: str) -> None:
+    """Refuse an application of the other interface than ``"asgi"`` or ``"wsgi"``: both middlewares have the same name."""
+
+    def takes(arguments: int) -> bool:
+        try:
+            signature(app, follow_wrapped=False).bind(*range(arguments))
+        except (TypeError, ValueError):
+            return False
+        return True
+
+    other, own_arguments, other_arguments = ("wsgi", 3, 2) if interface == "asgi" else ("asgi", 2, 3)
+    if takes(other_arguments) and not takes(own_arguments):
+        raise TypeError(
+            f"this middleware is for {interface.upper()}, but the application is for {other.upper()}. "
+            f"Import FlocktimeMiddleware from flocktime.integrations.{other}"
+        )
 
 
 def accept_request(

@@ -6,7 +6,7 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime.integrations._carriers import clock_and_flock
-from flocktime.integrations._servers import UNAVAILABLE, accept_request
+from flocktime.integrations._servers import UNAVAILABLE, accept_request, check_interface
 from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, inject
 
 if TYPE_CHECKING:
@@ -43,6 +43,9 @@ class FlocktimeMiddleware:
             ``{"flock": flock}``, so that the flock starts and ends with the server.
         on_receive: called with the ``Received`` and the scope before the application. Its exceptions go to the server.
 
+    Raises:
+        TypeError: ``clock`` is neither a clock nor a flock, or ``app`` is for WSGI.
+
     >>> from flocktime import Clock
     >>> async def app(scope, receive, send): ...
     >>> app = FlocktimeMiddleware(app, Clock(name="stock"))
@@ -53,6 +56,7 @@ class FlocktimeMiddleware:
     ) -> None:
         if clock is not None:
             clock_and_flock(clock)  # raises TypeError here, and not for each request
+        check_interface(app, "asgi")
         self._app = app
         self._clock = clock
         self._on_receive = on_receive

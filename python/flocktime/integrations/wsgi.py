@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING, Any, Final
 from wsgiref.types import StartResponse, WSGIApplication, WSGIEnvironment
 
 from flocktime.integrations._carriers import clock_and_flock
-from flocktime.integrations._servers import UNAVAILABLE, accept_request
+from flocktime.integrations._servers import UNAVAILABLE, accept_request, check_interface
 from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, inject
 
 if TYPE_CHECKING:
@@ -37,6 +37,9 @@ class FlocktimeMiddleware:
         on_receive: called with the ``Received`` and the environ before the application. Its exceptions go to the
             server.
 
+    Raises:
+        TypeError: ``clock`` is neither a clock nor a flock, or ``app`` is for ASGI.
+
     >>> from flocktime import Clock
     >>> def app(environ, start_response): ...
     >>> app = FlocktimeMiddleware(app, Clock(name="stock"))
@@ -49,6 +52,7 @@ class FlocktimeMiddleware:
         on_receive: Callable[[Received, WSGIEnvironment], None] | None = None,
     ) -> None:
         clock_and_flock(clock)  # raises TypeError here, and not for each request
+        check_interface(app, "wsgi")
         self._app = app
         self._clock = clock
         self._on_receive = on_receive
