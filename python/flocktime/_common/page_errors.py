@@ -57,25 +57,25 @@ def _page(path: str, why: str, what: str, number: int) -> PageError:
         "busy": f"process {number} does not finish writing to it. Continue or end that process",
         "unshared": "other processes use it, and this one has no access to their shared memory in /dev/shm. Give their "
         "containers the same /dev/shm and their users the same group, or end the other processes",
-        "taken": f"process {number} already publishes time on this page; only one flock member per host may",
+        "taken": f"process {number} already publishes time on it; only one flock member per host may",
         "unsupported": f"it needs {what}",
     }[why]
     errno = number if why == "os" and number else None
-    return PageError(f"cannot use the page {path}: {complaint}", path=path, reason=why, errno=errno)
+    return PageError(f"cannot use the host page {path}: {complaint}", path=path, reason=why, errno=errno)
 
 
 def _lease_expired(path: str, timestamp: Timestamp, bound: Timestamp, errno: int | None) -> LeaseExpired:
     why = "its renewal is late" if errno is None else f"its renewal failed: {os.strerror(errno)}"
     ahead_s = (timestamp.physical_us - bound.physical_us) / 1e6
     beyond = f"{ahead_s:.6f} s" if timestamp.epoch == bound.epoch else f"{timestamp.epoch - bound.epoch} epochs"
-    message = f"the lease of the page {path} has expired: the next timestamp is {beyond} beyond it, and {why}"
+    message = f"the lease of the host page {path} has expired: the next timestamp is {beyond} beyond it, and {why}"
     return LeaseExpired(message, path=path, timestamp=timestamp, bound=bound, errno=errno)
 
 
 def _shared(path: str, node: int) -> PageError:
     message = (
-        f"cannot reset the clock of the page {path}, because all processes that open the page use its node id {node:012x}. "
-        "Advance the epoch, or stop them and remove the file. In tests, use a clock without a page"
+        f"cannot reset the clock of the host page {path}, because all processes that open it use its node id {node:012x}. "
+        "Advance the epoch, or stop them and remove the file. In tests, use a clock without a host page"
     )
     return PageError(message, path=path, reason="shared")
 

@@ -60,7 +60,7 @@ def test_a_directory(tmp_path: Path) -> None:
     """A directory is refused, and so is a path in a missing directory. The message has the error of the operating system."""
     reason, number, message = _refused(tmp_path)
     assert (reason, number) == ("os", errno.EISDIR)
-    assert message == f"cannot use the page {tmp_path}: opening failed: Is a directory"
+    assert message == f"cannot use the host page {tmp_path}: opening failed: Is a directory"
     reason, number, message = _refused(tmp_path / "no" / "page")
     assert (reason, number) == ("os", errno.ENOENT)
     assert message.endswith("/no/page: its folder does not exist")

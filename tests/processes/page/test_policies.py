@@ -120,7 +120,7 @@ def test_the_message_of_an_expired_lease(page: Path, tmp_path: Path) -> None:
     ((message, of_buffer),) = forked([child], tmp_path)
     assert of_buffer == message
     assert message == (
-        f"the lease of the page {page} has expired: the next timestamp is 9.000000 s beyond it, "
+        f"the lease of the host page {page} has expired: the next timestamp is 9.000000 s beyond it, "
         "and its renewal failed: File too large"
     )
 

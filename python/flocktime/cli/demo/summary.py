@@ -42,7 +42,7 @@ async def watch(console: Console, run: Run) -> None:
 
 
 def _clocks(run: Run) -> Table:
-    table = _table("", "service", "wall clock", "flock", "off by", "calls wrong")
+    table = _table("", "service", "wall clock", "flock", "off by", "accuses")
     latest = run.services.latest
     for name in run.services.ports:
         if name not in latest:
