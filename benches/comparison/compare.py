@@ -39,7 +39,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     found = peers.find()
     wrong = _deviations(found)
     if wrong:
-        print("\n".join([*wrong, f"pip install -r {REQUIREMENTS.name}"]), file=sys.stderr)
+        print("\n".join([*wrong, f"pip install -r {REQUIREMENTS}"]), file=sys.stderr)
         return 2
     timed = [
         timing.TIME_NS,

@@ -1,9 +1,8 @@
 """The speed of the clock, beside a C reference, the pure-Python backend and other packages.
 
-Other packages are measured if they are installed. With ``--check`` the exit code is 1 if a bar is missed, or was not measured
-although ``--without`` does not exclude it.
+With ``--check`` the exit code is 1 if a bar is missed, or was not measured although ``--without`` does not exclude it.
 
-Takes 10 s. Needs a C compiler.
+Takes 10 s. Needs a C compiler, and benches/comparison/requirements.txt or --without peers.
 """
 
 from __future__ import annotations
@@ -50,6 +49,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
     bad = [one for one in outcomes if not _passes(one, options.without)]
     for one in bad if options.check else ():
         print(f"{one.verdict}: {one.bar.operation} against {one.bar.against}", file=sys.stderr)
+    if options.check and any(one.met is None and one.bar.against in ABSENT["peers"] for one in bad):
+        print("pip install -r benches/comparison/requirements.txt, or pass --without peers", file=sys.stderr)
     return 1 if options.check and bad else 0
 
 
@@ -74,7 +75,7 @@ def _calls(text: str) -> int:
 def _within(text: str, least: int, most: int) -> int:
     value = int(text)
     if not least <= value <= most:
-        raise argparse.ArgumentTypeError(f"must lie in {least}..={most}, got {value}")
+        raise argparse.ArgumentTypeError(f"must be from {least} to {most}, got {value}")
     return value
 
 

@@ -40,9 +40,9 @@ def options(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     parser.add_argument("--json", type=Path, metavar="FILE", help="write every value of every seed")
     found = parser.parse_args(arguments)
     if not 1 <= found.seeds <= 1000:
-        parser.error(f"--seeds must lie in 1 to 1000, got {found.seeds}")
+        parser.error(f"--seeds must be from 1 to 1000, got {found.seeds}")
     if not 1 <= found.processes <= 64:
-        parser.error(f"--processes must lie in 1 to 64, got {found.processes}")
+        parser.error(f"--processes must be from 1 to 64, got {found.processes}")
     return found
 
 

@@ -29,7 +29,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--json", action="store_true", help="print JSON instead of text")
     options = parser.parse_args(arguments)
     if not LEAST_S <= options.seconds <= 1e6:
-        parser.error(f"--seconds must lie in {LEAST_S:g}..=1000000, got {options.seconds:g}")
+        parser.error(f"--seconds must be from {LEAST_S:g} to 1000000, got {options.seconds:g}")
     table = soak(seconds=options.seconds, seed=options.seed)
     if options.json:
         print(json.dumps(table.as_data(), indent=2))

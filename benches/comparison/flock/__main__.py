@@ -27,9 +27,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     parser.add_argument("--plot", type=Path, metavar="FILE", help="draw the first seed, as SVG")
     options = parser.parse_args(arguments)
     if not (1 <= options.seeds <= 1000 and 1 <= options.processes <= 64):
-        parser.error(
-            f"--seeds must lie in 1..=1000 and --processes in 1..=64, got {options.seeds} and {options.processes}"
-        )
+        parser.error(f"--seeds must be from 1 to 1000, --processes to 64, got {options.seeds} and {options.processes}")
     jobs = list(product(range(len(CONTESTANTS)), range(1, options.seeds + 1)))
     try:
         with ProcessPoolExecutor(options.processes) as pool:

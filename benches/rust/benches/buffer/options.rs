@@ -32,6 +32,6 @@ impl Options {
 }
 
 fn number(name: &str, text: &str, range: std::ops::RangeInclusive<u64>) -> Result<u64, String> {
-    let refused = || format!("{name} must lie in {}..={}, got {text}", range.start(), range.end());
+    let refused = || format!("{name} must be from {} to {}, got {text}", range.start(), range.end());
     text.parse().ok().filter(|value| range.contains(value)).ok_or_else(refused)
 }
