@@ -7,7 +7,7 @@ from random import Random
 
 import pytest
 
-from flocktime.replay.evidence import Evidence
+from flocktime.replay.evidence import Evidence, Process
 from flocktime.replay.offsets import Offsets, solve
 
 from .systems import HOSTS, MS, SECOND, Clock, System
@@ -213,6 +213,81 @@ def test_of_large_groups_none_is_right() -> None:
     assert off(system, found) == 0
     with pytest.raises(ValueError, match="'nobody'"):
         solve(system.evidence(), "nobody")
+
+
+@pytest.mark.parametrize("way_ns", [MS // 3, 20 * MS])
+def test_a_few_clocks_that_start_the_traces_are_not_outvoted(way_ns: int) -> None:
+    """Most services may be on a virtual machine that has slept. That holds also if the offset of one clock is inexact."""
+    evidence = Evidence()
+    for second in range(10):
+        evidence.add_span("gateway", "", second * SECOND, second * SECOND + MS, entry=True, root=True)
+        evidence.add("catalog", "stock", second * SECOND, way_ns - SECOND, way_ns + SECOND)
+        calls(evidence, second, "gateway", "orders", -SECOND)
+        for server in ("stock", "pay", "mail", "bank"):
+            calls(evidence, second - 1, "orders", server)
+        calls(evidence, second - 1, "orders", "tax", HOUR)
+    found = solve(evidence)
+    assert found.moves == {}
+    assert found.notes[0].startswith("catalog and gateway may be")
+    assert solve(evidence, "gateway").moves.keys() == {"orders", "stock", "pay", "mail", "bank", "tax"}
+
+
+def test_a_far_server_that_streams_its_answers() -> None:
+    """Its spans end after those of its clients. By less than a round trip, that is no reason to move its clock."""
+    evidence = Evidence()
+    for second in range(20):
+        evidence.add("chat", "model", second * SECOND, 38 * MS, 38 * MS - 50 * MS)
+        calls(evidence, second, "chat", "mail")
+    found = solve(evidence)
+    assert found.moves == {}
+    assert "model or a partner may be wrong by 14.000 ms" in found.notes[0]
+
+
+def test_clients_that_give_up_hide_no_wrong_clock() -> None:
+    """An overloaded server begins most calls after their client has given up. These false answers prevent no correction."""
+    draw = Random(1)
+    evidence = Evidence()
+    for second in range(200):
+        there_ns = (draw.randrange(60 * MS, 900 * MS) if second % 8 else 54 * MS) - 70 * MS
+        evidence.add("pricing", "stock", second * SECOND, there_ns, 55 * MS - there_ns)
+        for server in ("pricing", "stock", "mail") if second % 2 else ():
+            calls(evidence, second, "web", server, 70 * MS * (server == "pricing"))
+    found = solve(evidence)
+    assert found.moves.keys() == {"pricing"}
+    assert abs(found.by_ns("pricing", "", 0) + 70 * MS) < MS
+
+
+def test_a_consumer_that_stays_does_not_outvote_the_reference() -> None:
+    """If too few messages show that it is wrong like all others, they do not show that the others are right."""
+    evidence = Evidence({"catalog": Process()})
+    for second in range(20):
+        calls(evidence, second, "catalog", "orders", -40 * MS)
+        evidence.add("orders", "mailer", second * SECOND, 5 * MS if second < 2 else SECOND)
+    assert solve(evidence, "catalog").moves.keys() == {"orders"}
+
+
+def test_a_busy_clock_that_was_set_by_less_than_a_stall() -> None:
+    """Only answers show it, and a few successive ones could all be from one stall of their server. Many of them cannot."""
+    evidence = Evidence()
+    for tenth in range(200):
+        for server in ("stock", "mail", "pay"):
+            behind_ns = 700 * MS * (tenth >= 100)
+            calls(evidence, tenth / 10 - behind_ns / SECOND, "web", server, behind_ns)
+        calls(evidence, tenth / 10, "pay", "stock")
+        calls(evidence, tenth / 10, "pay", "mail")
+    found = solve(evidence)
+    assert found.moves.keys() == {"web"}
+    assert [round(piece.by_ns / MS) for piece in found.moves["web"]] == [0, 700]
+
+
+def test_the_doubt_about_a_partner_shifts_no_offset() -> None:
+    """A clock that only a wrong one knows moves to the middle of what their calls allow, however wide its range is."""
+    evidence = Evidence()
+    for second in range(10):
+        evidence.add("web", "orders", second * SECOND, 2 * MS + SECOND, 2 * MS - SECOND)
+        evidence.add("orders", "pay", (second + 1) * SECOND, 2 * MS - HOUR - SECOND, 2 * MS + HOUR + SECOND)
+        calls(evidence, second, "web", "mail")
+    assert solve(evidence).by_ns("pay", "", 0) == HOUR
 
 
 def test_of_two_clocks_one_is_taken_as_right() -> None:

@@ -11,6 +11,7 @@ from __future__ import annotations
 from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from math import inf
+from statistics import median_low
 from typing import Final, NamedTuple, TypeAlias
 
 __all__ = [
@@ -32,6 +33,8 @@ EXACT: Final = 500_000
 LATE: Final = 3_000_000
 #: The fastest answers of a server arrive within this time of each other, in nanoseconds.
 TOGETHER: Final = 1_000_000
+#: Answers that may be wrong by so much do not show that a clock has changed.
+SCATTERED: Final = 15_000_000
 #: Most ranges are narrower. In a wider one, a clock moves to this distance from the end that is nearer to zero.
 WIDE: Final = 2_000_000
 #: A server may stand still for almost this long, in nanoseconds.
@@ -180,14 +183,29 @@ def _gains(to: Sequence[Call], by: Sequence[Call]) -> list[tuple[float, float, f
 
 
 def _over_time(calls: Sequence[Call], gains: Sequence[tuple[float, float, float]], sign: int = 1) -> list[_Range]:
-    """The ranges of successive calls, without what the clock gains between them."""
+    """The ranges of successive calls. If their answers do not agree, what the clock gains between them is taken out.
+
+    A block of calls grows until its answers agree: while a server is overloaded, all of its clients may give up.
+    """
     found: list[_Range] = []
-    for start in range(0, len(calls), BLOCK):
-        block = calls[start : start + BLOCK]
+    has_answers = any(back is not None for _, _, back in calls)
+    start = 0
+    for end in range(BLOCK, len(calls) + BLOCK, BLOCK):
+        block = calls[start:end]
         middle = block[len(block) // 2][0]
         near = sorted(gain for since, until, gain in gains if since <= middle <= until)
-        found += _steady(block, sign * near[len(near) // 2]) if near else _ranges(block)
+        ranges = _ranges(block)
+        if near and not _agree(ranges):
+            ranges = _steady(block, sign * near[len(near) // 2])
+        if _agree(ranges) or not has_answers or end >= len(calls):
+            found += ranges if _agree(ranges) else ranges[:1]
+            start = end
     return found
+
+
+def _agree(ranges: Sequence[_Range]) -> bool:
+    """Whether the ranges of some calls have one from answers that arrived together."""
+    return len(ranges) == 2 and ranges[1].low - ranges[1].least < SCATTERED
 
 
 def _steady(calls: Sequence[Call], gain: float) -> list[_Range]:
@@ -335,11 +353,28 @@ def correction(pieces: Iterable[Piece], ns: float) -> int:
 
 
 def is_probable(pieces: Sequence[Piece], to: Sequence[Call], by: Sequence[Call]) -> bool:
-    """Whether enough calls fit to corrected times only, and nearly none to the recorded times only."""
-    right = wrong = 0
-    for at, least, most in allowed(to, by):
-        fits = least <= 0 <= most
-        if fits != (least <= -correction(pieces, at) <= most):
-            right += fits
-            wrong += not fits
-    return wrong >= ENOUGH and right <= FALSE * (right + wrong)
+    """Whether enough calls fit to corrected times only, and nearly none to the recorded times only.
+
+    An answer supports a correction only if it is early by more than its round trip: a far server may stream its answers. It
+    contradicts one only if its round trip is as short as those of the supporting calls: its client may have given up.
+    """
+
+    def fits(offset: float, there: float, back: float, late: float = LATE) -> bool:
+        return -back - late <= offset <= there + EXACT
+
+    calls = [
+        (-sign * correction(pieces, at), there, inf if back is None else back)
+        for sign, each in ((1, to), (-1, by))
+        for at, there, back in each
+    ]
+    trips = [
+        there + back
+        for offset, there, back in calls
+        if fits(offset, there, back) and not fits(0, there, back, max(LATE, there + back))
+    ]
+    usual = median_low(trips or [0]) + LATE
+    against = sum(
+        fits(0, there, back) and not fits(offset, there, back if there + back <= usual else inf)
+        for offset, there, back in calls
+    )
+    return len(trips) >= ENOUGH and against <= FALSE * (against + len(trips))

@@ -190,6 +190,18 @@ class _Clocks:
             known[clock] = fitted(*self.seen(clock, known))
         return known
 
+    def centred(self, placed: Placed) -> Placed:
+        """The same with the most probable offsets: the doubt about a partner widens a range, but must not shift its middle."""
+        exact = {
+            clock: [piece._replace(at_least_ns=0, at_most_ns=0) for piece in pieces] for clock, pieces in placed.items()
+        }
+        found = placed.copy()
+        for clock, pieces in placed.items():
+            best = fitted(*self.seen(clock, exact)) if len(pieces) == 1 and not pieces[0].slope else []
+            if len(best) == 1 and not best[0].slope:
+                found[clock] = [pieces[0]._replace(by_ns=best[0].by_ns)]
+        return found
+
     def waits(self, known: Placed) -> float:
         """How long all requests and answers took if the corrections are right."""
         total = 0.0
@@ -241,6 +253,16 @@ class _Clocks:
                 del found[1:]
         return found
 
+    def may_be_right(self, same: Placed, placed: Placed) -> bool:
+        """Whether clocks that are wrong by the same time may be the right ones, since they are many.
+
+        A virtual machine that has slept can hold most services. So a few clocks that agree with each other are not outvoted if
+        they start most traces.
+        """
+        right = [clock for clock, pieces in placed.items() if not pieces]
+        starts_most = sum(self.roots[clock] for clock in same) > sum(self.roots[clock] for clock in right)
+        return len(same) * (4 if starts_most and len(same) > 1 else 2) > len(right)
+
     def assumption(self, placed: Placed) -> Iterator[str]:
         """What to say if one of two clocks was corrected: nothing proves that the other one is right."""
         wrong = [clock for clock, pieces in placed.items() if pieces]
@@ -269,16 +291,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     -39950000
     """
     clock_of = clocks_of(evidence)
-    if reference is not None:
-        readers = [
-            process for process, counters in evidence.processes.items() if reference in (process, counters.clock)
-        ]
-        if not readers:
-            names = {name for process, counters in evidence.processes.items() for name in (process, counters.clock)}
-            raise ValueError(
-                f"no process or clock of the recording has the name {reference!r}{similar(reference, names)}"
-            )
-        reference = clock_of[readers[0]]
+    reference = None if reference is None else clock_of[_reader(evidence, reference)]
     clocks = _Clocks(evidence, clock_of)
     found = Offsets()
     left = set(clocks.partners)
@@ -297,21 +310,25 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
             for clock in sorted(wrong.keys() - doubtful.keys()):
                 # Those that are wrong by the same time may be right, and all others wrong.
                 same = {other: pieces for other, pieces in wrong.items() if _is_same(wrong[clock], pieces)}
-                if 2 * len(same) > len(placed) - len(wrong) and clock not in doubtful:
+                if clocks.may_be_right(same, placed) and clock not in doubtful:
                     found.notes += _notes(same, "the others")
-                    doubtful |= same
+                    doubtful |= wrong  # all other corrections depend on which group is right
         unchecked = wrong.keys() - doubtful.keys()
         while unchecked:
             clock = min(unchecked)
             unchecked.remove(clock)
             if not clocks.is_blamed(clock, placed) or not is_probable(wrong[clock], *clocks.seen(clock, placed)):
+                largest_us = round(max(abs(piece.by_ns) for piece in wrong[clock]) / 1000)
+                by = f" by {milliseconds(largest_us)}" if largest_us else ""
                 found.notes.append(
-                    f"{clock} or a partner is wrong at some times, but it is not evident when: all times stay"
+                    f"{clock} or a partner may be wrong{by}, but the calls do not decide: its times stay"
                 )
-                doubtful[clock] = placed[clock]
-                placed[clock] = []
+                doubtful[clock] = placed.pop(clock)
+                if len(clocks.partners[clock]) > 1:  # else all that is known of it comes from its partner
+                    placed[clock] = []
                 unchecked |= clocks.partners[clock] & wrong.keys() - doubtful.keys()  # this was evidence against them
         found.notes += () if doubtful or reference in placed else clocks.assumption(placed)
+        placed = clocks.centred(placed)
         for process, clock in clock_of.items():
             if clock in doubtful:
                 found.doubtful[process] = doubtful[clock]
@@ -320,9 +337,20 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     return found
 
 
+def _reader(evidence: Evidence, name: str) -> str:
+    """The first process that has this name, or whose clock has it. Raises ``ValueError`` if there is none."""
+    for process, counters in evidence.processes.items():
+        if name in (process, counters.clock):
+            return process
+    names = {each for process, counters in evidence.processes.items() for each in (process, counters.clock)}
+    raise ValueError(f"no process or clock of the recording has the name {name!r}{similar(name, names)}")
+
+
 def _is_same(one: list[Piece], other: list[Piece]) -> bool:
-    """Whether two clocks are wrong by the same time, which does not change."""
-    return len(one) == len(other) == 1 and abs(one[0].by_ns - other[0].by_ns) <= LATE
+    """Whether two clocks may be wrong by the same time, which does not change."""
+    both = [*one, *other]
+    gap_ns = max(piece.at_least_ns for piece in both) - min(piece.at_most_ns for piece in both)
+    return len(both) == 2 and (gap_ns <= LATE or one is other)
 
 
 def _notes(doubtful: Placed, others: str) -> Iterator[str]:
