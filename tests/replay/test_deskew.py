@@ -14,9 +14,12 @@ import pytest
 
 from flocktime.cli.main import _parser
 from flocktime.replay import read_log
+from flocktime.replay.deskew import Correction
+from flocktime.replay.evidence import Evidence, Process
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats.json_documents import DECODER
 from flocktime.replay.formats.json_spans import places
+from flocktime.replay.offsets import Offsets, Piece
 from tests.replay.systems import MS, SECOND, Clock, System
 
 if TYPE_CHECKING:
@@ -371,3 +374,24 @@ def test_what_cannot_be_done_is_refused(
     assert not output.out
     assert [*tmp_path.iterdir()] == [source]
     assert source.read_bytes() == content
+
+
+def test_the_report_says_how_a_clock_has_changed() -> None:
+    """It names a drift, and does not call all spans of a clock moved if that was right until it was set."""
+    right, drifts = Piece(0, SECOND, 0, 0, -MS, MS), Piece(SECOND, 9 * SECOND, 20 * MS, -50e-6, 19 * MS, 21 * MS)
+    correction = Correction(Offsets({"stock": [right, drifts]}), Evidence({"stock": Process(spans=9)}), {})
+    assert correction.report() == [
+        "stock was right then 20.000 ms behind at first, gaining 50.0 ppm",
+        "up to 9 of 9 spans moved",
+    ]
+
+
+def test_an_error_names_the_pipe(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """It does not name the temporary copy, which no longer exists."""
+    pipe = tmp_path / "pipe"
+    os.mkfifo(pipe)
+    writer = Thread(target=pipe.write_text, args=("no traces",))
+    writer.start()
+    assert run(pipe) == 2
+    writer.join()
+    assert f"{pipe}:1: unknown format" in capsys.readouterr().err

@@ -12,7 +12,7 @@ import pytest
 from flocktime.replay import Diagnosis
 
 from .logs import replayed
-from .systems import System
+from .systems import HOSTS, SECOND, Clock, System
 from .test_deskew import as_zipkin
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
@@ -255,3 +255,11 @@ def test_several_wrong_clocks_are_named() -> None:
     assert [(suspect.process, suspect.ahead) for suspect in found.suspects] == [("e", False), ("f", True)]
     assert not found.is_either
     assert "e is behind f, by 5.069 to 5.071 s, and f is ahead of e, by 5.069 to 5.071 s" in str(found)
+
+
+def test_two_clocks_that_agree_are_no_alternatives() -> None:
+    """If both may be right and all others wrong, neither of them is named."""
+    slept = dict.fromkeys({*HOSTS} - {"gateway", "catalog"}, Clock(-SECOND))
+    system = System(3, slept).run(30, 60)
+    system.spans = [span for span in system.spans if span.host != "worker"]  # seven clocks against two
+    assert replayed(as_zipkin(system)).diagnosis.suspects == []

@@ -52,6 +52,13 @@ def run(options: argparse.Namespace) -> int:
     from flocktime.replay.deskew import find_correction
     from flocktime.replay.recording import printable
 
+    paths: list[Path] = []
+
+    def say(text: str) -> None:
+        for path, given in zip(paths, options.files, strict=False):  # the copy of a pipe has another name
+            text = text.replace(str(path), str(given))
+        print(printable(text), file=sys.stderr)
+
     try:
         _check_output(options)
         with ExitStack() as stack:
@@ -65,10 +72,10 @@ def run(options: argparse.Namespace) -> int:
     except (LogError, ValueError, OSError) as error:
         if isinstance(error, OSError) and options.output is None:
             raise  # standard output is full, or its reader has gone
-        print(f"flocktime deskew: {printable(str(error))}", file=sys.stderr)
+        say(f"flocktime deskew: {error}")
         return 2
     for line in correction.report():
-        print(printable(line), file=sys.stderr)
+        say(line)
     return 0 if correction.evidence.edges else NOTHING_COMPARED
 
 

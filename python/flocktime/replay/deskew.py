@@ -69,9 +69,8 @@ class Correction:
             amounts.setdefault(" then ".join(map(_in_words, pieces[:4])), []).append(process)
         found = [f"{', '.join(names)} {'was' if len(names) == 1 else 'were'} {how}" for how, names in amounts.items()]
         total = sum(process.spans for process in self.evidence.processes.values())
-        found.append(
-            f"{self.moved:,} of {total:,} spans moved" if found else "no clock is evidently wrong: nothing was changed"
-        )
+        moved = f"{'up to ' * self.offsets.was_set}{self.moved:,} of {total:,} spans moved"
+        found.append(moved if found else "no clock is evidently wrong: nothing was changed")
         return [*found, *self.offsets.notes, *self.notes]
 
     def by_us(self, process: str, trace: str, start_us: int) -> int:
@@ -129,13 +128,11 @@ class Correction:
 
 def _in_words(piece: Piece) -> str:
     """How wrong a clock was: the opposite of its correction."""
+    amount = f"{abs(piece.by_ns) / 1e6:,.3f} ms {'behind' if piece.by_ns > 0 else 'ahead'}" if piece.by_ns else "right"
+    if piece.slope:
+        return f"{amount} at first, {'losing' if piece.slope > 0 else 'gaining'} {abs(piece.slope) * 1e6:.1f} ppm"
     low, high = sorted((abs(piece.at_least_ns), abs(piece.at_most_ns)))
-    limits = f" ({low / 1e6:,.3f} to {high / 1e6:,.3f})" if high < FOREVER else ""
-    return (
-        f"{abs(piece.by_ns) / 1e6:,.3f} ms {'behind' if piece.by_ns > 0 else 'ahead'}{limits}"
-        if piece.by_ns
-        else "right"
-    )
+    return f"{amount} ({low / 1e6:,.3f} to {high / 1e6:,.3f})" if piece.by_ns and high < FOREVER else amount
 
 
 def _dumped(value: Any, source: str) -> str:

@@ -181,7 +181,9 @@ def diagnose_pairs(
         solved = solve(evidence)
         clock_of = clocks_of(evidence)
         is_pair = len({clock_of.get(process, process) for process in known}) <= 2
-        moves = solved.moves or (solved.doubtful if is_pair or len(solved.doubtful) <= 2 else {})
+        # Two clocks that may be wrong in the same direction may both be right, and all others wrong.
+        are_rivals = len({pieces[0].by_ns < 0 for pieces in solved.doubtful.values()}) == len(solved.doubtful)
+        moves = solved.moves or (solved.doubtful if is_pair or are_rivals else {})
         for process, pieces in () if is_pair else moves.items():
             piece = max(pieces, key=lambda piece: abs(piece.by_ns))
             is_ahead = piece.by_ns < 0
