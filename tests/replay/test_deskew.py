@@ -150,7 +150,10 @@ def test_only_the_times_of_the_wrong_clock_change(
         (each.key, each.start_us, each.end_us, each.annotations) for each in restored
     ]
     moved = sum(span.host == "stock" for span in system.spans)
-    assert f"{moved} span(s) moved by deskew or Jaeger, and judged by their recorded times" in read_log(target).notes
+    assert (
+        f"{moved} span(s) moved by deskew or Jaeger: this report is about the times before that correction"
+        in read_log(target).notes
+    )
     assert run(target, "--output", again) == 0
     assert again.read_bytes() == target.read_bytes()
     source.write_bytes(source.read_bytes().replace(b"\n", b"\r\n"))  # as Windows ends lines

@@ -265,7 +265,8 @@ def test_commands_read_lines_without_limits(
 
     usual = [printed(replay_command), printed(tail), json.loads(printed(replay_command, "--json"))]
     monkeypatch.setattr(replay_command, "_LONG", 0)
-    assert printed(replay_command) == re.sub(r"  by timestamp.*\n", "", usual[0])
+    skipped = "not computed for long files, unless you give --output or --json"
+    assert printed(replay_command) == re.sub(r"(?<=  by timestamp   ).*", skipped, usual[0])
     assert printed(tail) == usual[1]
     assert json.loads(printed(replay_command, "--json")) == usual[2]
     monkeypatch.setattr(replay_command, "limits", lambda _: Limits(max_events=3))

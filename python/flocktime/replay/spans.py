@@ -47,7 +47,7 @@ NOTES: Final = (
     "span(s) whose parent is not in the log",
     "span(s) whose parent id belongs to several spans, so the parent is unknown: no edge",
     "span(s) that are their own ancestor, so the parent is unknown: no edge",
-    "span(s) moved by deskew or Jaeger, and judged by their recorded times",
+    "span(s) moved by deskew or Jaeger: this report is about the times before that correction",
 )
 
 SpanKey = tuple[str, str]  # trace id, span id

@@ -55,6 +55,8 @@ def _lines(result: ReplayResult | Summary) -> Iterator[tuple[str, str]]:
         yield "by timestamp", _inverted(len(result.by_timestamp.inverted), result.by_timestamp.judged)
         for contradiction in _contradictions(result):
             yield "CONTRADICTION", contradiction
+    else:
+        yield "by timestamp", "not computed for long files, unless you give --output or --json"
     yield "recorded", f"{len(found.processes)} processes, {found.events} events, {found.messages} messages"
     for note in found.notes:
         yield "note", note

@@ -102,7 +102,7 @@ def read_spans(
                 raise LogError("the log has vector clocks, but no spans", file=contents.file)
             events += contents.events
             if events > limits.max_events:
-                reason = f"more than {limits.max_events} events in all files: raise max_events to read them"
+                reason = f"more than {limits.max_events} events in all files: raise max_events (--max-events)"
                 raise LogError(reason, file=contents.file)
         except LogError as error:
             errors.append(error)
@@ -140,7 +140,7 @@ def _read(text: Text, pattern: str | None, limits: Limits) -> File:
 def _recording(files: Sequence[File], limits: Limits) -> Recording:
     """The recording of which each file holds a part."""
     if sum(contents.events for contents in files) > limits.max_events:
-        raise LogError(f"more than {limits.max_events} events in {len(files)} files: raise max_events to read them")
+        raise LogError(f"more than {limits.max_events} events in {len(files)} files: raise max_events (--max-events)")
     log_format = " and ".join(dict.fromkeys(contents.format for contents in files))
     entries = [[each for each in contents.found if isinstance(each, Entry)] for contents in files]
     reports = [each for contents in files for each in contents.found if isinstance(each, Span)]

@@ -165,7 +165,7 @@ class Documents:
         self.formats[next((name for key, name in _FORMATS.items() if key in place.value), "OTLP")] = None
         self.events += (span.start_us is not None) + (span.end_us is not None) + len(span.annotations)
         if self.events > self._max_events:
-            raise LogError(f"more than {self._max_events} events: raise max_events to read them", span.line)
+            raise LogError(f"more than {self._max_events} events: raise max_events (--max-events)", span.line)
         yield span
 
     def notes(self) -> list[str]:

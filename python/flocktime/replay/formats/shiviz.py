@@ -75,7 +75,7 @@ def read(text: Text, limits: Limits, pattern: str | None = None) -> Contents[Ent
     clock_entries = 0
     for entry in events:
         if len(entries) == limits.max_events:
-            raise entry.error(f"more than {limits.max_events} events: raise max_events to read them")
+            raise entry.error(f"more than {limits.max_events} events: raise max_events (--max-events)")
         clock_entries += len(entry.clock)
         if clock_entries > limits.max_clock_entries:
             raise entry.error(f"more than {limits.max_clock_entries} entries in the vector clocks")

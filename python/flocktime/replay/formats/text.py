@@ -98,7 +98,7 @@ class Text:
         for data in contents(path, PIECE, self._on_read):
             size += len(data)
             if size > limits.max_mib << 20:
-                raise LogError(f"the file is larger than {limits.max_mib} MiB: raise max_mib to read it")
+                raise LogError(f"the file is larger than {limits.max_mib} MiB: raise max_mib (--max-mib)")
             if decoder is None:
                 name, errors = encoding(data)
                 decoder = getincrementaldecoder(name)(errors)
