@@ -126,3 +126,23 @@ def test_days_of_two_epochs_are_apart() -> None:
         (1, 31, 15, 3),
         (1, 1, 15, 2),
     ]
+
+
+@pytest.mark.parametrize("at", ["2026-03-29 00:30", date(2026, 3, 29), datetime(2026, 3, 29, 0, 30)])
+def test_the_remedy_for_local_times_works(at: object) -> None:
+    """The error for a time without a zone has a function, with which the record counts on its local day."""
+    window = fs.Tumbling("day", zone="Europe/Berlin")
+    with pytest.raises(ValueError, match="has no time zone") as refused:
+        fs.Stream(time="at").window(window).agg(n=fs.count()).start().feed([{"at": at}])
+    remedy = eval(str(refused.value).partition("such as time=")[2])
+    (pane,) = fs.Stream(time=remedy).window(window).agg(n=fs.count()).run([{"at": at}])
+    assert pane.start == datetime(2026, 3, 28, 23, tzinfo=UTC)
+
+
+def test_zones_and_keys_as_people_write_them() -> None:
+    """``datetime.UTC`` is a zone. The errors for a city and for a list of columns show the right form."""
+    assert fs.Tumbling("day", zone=UTC) == fs.Tumbling("day", zone="UTC")
+    with pytest.raises(ValueError, match="use a name such as 'Europe/Berlin'$"):
+        fs.Tumbling("day", zone="Berlin")
+    with pytest.raises(TypeError, match="For several columns, use lambda"):
+        fs.Stream(time="at").window(fs.Tumbling(60), by=["shop", "day"])  # type: ignore[arg-type]

@@ -40,7 +40,9 @@ EXACT: Final = Context(prec=1_000)
 def check_column(name: str, column: Any) -> None:
     """Refuse what is neither a name nor a function."""
     if not isinstance(column, str) and not callable(column):
-        raise TypeError(f"{name} must be the name of a column or a function of a record, not {type(column).__name__}")
+        wrong = f"{name} must be the name of a column or a function of a record, not {type(column).__name__}"
+        several = ". For several columns, use lambda row: (row['shop'], row['day'])"
+        raise TypeError(wrong + several * isinstance(column, list | tuple))
 
 
 def getter(column: Column | None, stamped: bool = False) -> Callable[[Any], Any]:

@@ -195,7 +195,10 @@ def _since_1970(value: Any) -> int:
     if isinstance(number, int | float | Decimal) and math.isfinite(number):
         raise WrongTime(f"time {_show(value)} is a number: say what it counts, such as Stream(unit='ms')")
     if isinstance(moment, date) and not is_missing(moment):
-        raise WrongTime(f"time {_show_time(value)} has no time zone: add one, such as tzinfo=datetime.UTC")
+        raise WrongTime(
+            f"time {_show_time(value)} has no time zone: add the one in which it was written, such as "
+            "time=lambda row: datetime.fromisoformat(str(row['at'])).replace(tzinfo=ZoneInfo('Europe/Berlin'))"
+        )
     wrong = ValueError if isinstance(value, str) else TypeError
     raise wrong(f"a time must be a Timestamp, a datetime or ISO text, not {_show(value)}")
 

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from datetime import tzinfo
+from datetime import UTC, tzinfo
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime._common.errors import _show
@@ -131,17 +131,16 @@ class Session:
 
 def _zone_name(zone: Any) -> str:
     """The name of a time zone that this host knows."""
-    from zoneinfo import ZoneInfo  # few programs need it
+    from zoneinfo import ZoneInfo, available_timezones  # few programs need it
 
-    name = getattr(zone, "key", zone)
+    name = "UTC" if zone is UTC else getattr(zone, "key", zone)
     if not isinstance(name, str):
         raise TypeError(f"zone must be the name of a time zone, such as 'Europe/Berlin', not {zone!r}")
     try:
         ZoneInfo(name)
     except (LookupError, ValueError, OSError) as error:
-        raise ValueError(
-            f"zone {_show(name)} is unknown: use a name such as 'Europe/Berlin', and install tzdata"
-        ) from error
+        remedy = "use a name such as 'Europe/Berlin'" if available_timezones() else "install tzdata"
+        raise ValueError(f"zone {_show(name)} is unknown: {remedy}") from error
     return name
 
 
