@@ -73,7 +73,7 @@ def test_a_reset_is_refused(page: Path) -> None:
     """A clock on a page cannot take a new node id. The error gives the alternatives, and the clock is unchanged."""
     clock = Clock.open(page)
     last, node = clock.now(), clock.node
-    with pytest.raises(PageError, match="all processes that open the page use its node id") as caught:
+    with pytest.raises(PageError, match="all processes that open it use its node id") as caught:
         clock.reset("drill")
     assert (caught.value.reason, caught.value.path) == ("shared", str(page))
     assert (clock.last, clock.node) == (last, node)
