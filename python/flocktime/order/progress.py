@@ -331,11 +331,10 @@ class BufferProgress(Progress):
         self._advanced = self.news = dict[str, int]()
 
     def missing(self, past: VersionVector) -> VersionVector:
-        news = self.news.copy()  # before the positions are read, because the buffer moves entries there
-        missing = super().missing(past)
-        if not news:
-            return missing
-        return VersionVector._of({log: needed for log, needed in missing.items() if not covers(news, log, needed)})
+        # Before the positions are read, because the buffer moves entries there. A copy would take the lock of the dictionary.
+        if (news := self.news) and isinstance(past, VersionVector):
+            past = VersionVector._of({log: needed for log, needed in past.items() if not covers(news, log, needed)})
+        return super().missing(past)
 
     def forget(self, log: str, position: int) -> None:
         """The buffer has followed."""
