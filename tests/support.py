@@ -122,7 +122,8 @@ class Interrupter:
         is_point = event == "call" and instruction == "RESUME"  # not if a generator is closed
         if event == "opcode":
             last, self._before[frame] = self._before.get(frame, ""), instruction
-            is_end_of_call = last.startswith("CALL") and (last == "CALL_FUNCTION_EX" or not self._was_python)
+            is_call = last.startswith("CALL") and not last.startswith("CALL_INTRINSIC")  # which runs no handlers
+            is_end_of_call = is_call and (last == "CALL_FUNCTION_EX" or not self._was_python)
             self._was_python = False
             is_point = is_end_of_call or last == "JUMP_BACKWARD"
         if is_point:

@@ -167,7 +167,8 @@ def measure(*, requests: int, filter: str) -> Table:
 
 
 def _judge(table: Table, name: str, trial: Trial, folder: Path, errors: str) -> None:
-    workers = {int(each.name): each for each in folder.iterdir() if each.is_dir()}
+    # A server may end a worker while it starts. This log is the last file that it opens before it can log.
+    workers = {int(log.parent.name): log.parent for log in folder.glob("*/plain.log")}
     logged, lost, unwritten, disordered, aborted = set[tuple[int, int]](), 0, 0, 0, 0
     exported = list[str]()
     for pid, files in workers.items():
