@@ -264,6 +264,7 @@ impl<S: TimeSource> Clock<S> {
     #[inline(always)]
     #[allow(clippy::inline_always, reason = "the hot path")]
     fn read_physical(&self) -> Result<u64, ClockError> {
+        self.state.prefetch();
         let wall_us = self.source.wall_us()?;
         if self.is_copied() {
             self.enter_child()?; // after the reading, because a source written in Python may itself fork
