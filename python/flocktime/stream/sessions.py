@@ -85,7 +85,9 @@ class Sessions(Panes):
         """Add a record to its session, and set ``missed``. An exception has changed nothing."""
         end = time + self._gap
         own = self._keys.get(key) or _Key(self._created)
-        starts, sessions = own.near(time) if own.is_large else own.blocks[0]
+        starts, sessions = own.blocks[-1]
+        if own.is_large and (time < starts[0] or len(starts) > BLOCK):
+            starts, sessions = own.near(time)
         index = bisect_right(starts, time)  # of the first session that begins after the record
         session = before if index and time < (before := sessions[index - 1]).end else None
         other = sessions[index] if index < len(sessions) and starts[index] < end else None
@@ -148,7 +150,9 @@ class Sessions(Panes):
             return
         own = self._keys[session.key]
         if not session.closed and session.end + self.delay <= at:
-            starts, sessions = own.near(session.start) if own.is_large else own.blocks[0]
+            starts, sessions = own.blocks[0]
+            if own.is_large and starts[-1] <= session.start:
+                starts, sessions = own.near(session.start)
             index = bisect_right(starts, session.start)
             if index < len(sessions):
                 sessions[index].due = self._next(sessions[index], sessions[index].end, at)[1]
