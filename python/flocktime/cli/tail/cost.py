@@ -12,6 +12,7 @@ from dataclasses import dataclass, field
 from heapq import heappop, heappush, nlargest
 from itertools import chain
 from math import ceil
+from statistics import median_low
 from typing import Final
 
 from flocktime.cli.tail.calls import Call
@@ -123,7 +124,7 @@ def costs(requests: Sequence[list[Call]]) -> Costs:
         by_caller[calls[0].caller].append(calls)
     callers = {name: _measured(name, of_caller) for name, of_caller in by_caller.items()}
     found = Costs(list(callers.values()))
-    saved_us: dict[int, Counter[str]] = {}
+    saved_us: dict[int, dict[str, int]] = {}
     ordered, outside = _inner_first(requests)
     for calls in ordered:
         caller = callers[calls[0].caller]
@@ -136,7 +137,8 @@ def costs(requests: Sequence[list[Call]]) -> Costs:
         if id(calls) in outside:
             found.requests += 1
             found.waited_us += waited_us
-            found.saved_us.update(saved)
+            for name, us in saved.items():
+                found.saved_us[name] += us
     return found
 
 
@@ -155,25 +157,35 @@ def _inner_first(requests: Sequence[list[Call]]) -> tuple[list[list[Call]], set[
 
 def _measured(name: str, requests: list[list[Call]]) -> Caller:
     """A caller with the durations of its calls, but without their cost."""
-    caller = Caller(name, len(requests))
+    durations_us: dict[str, list[int]] = defaultdict(list)
+    #: For each service and number of calls that ran at once, the slowest call of each such group.
+    slowest_us: dict[tuple[str, int], list[int]] = defaultdict(list)
     for calls in requests:
+        by_service: dict[str, list[Call]] = defaultdict(list)
         for call in calls:
-            service = caller.services.setdefault(call.service, Service(call.service))
-            service.durations_us.append(call.end_us - call.start_us)
-    for service in caller.services.values():
-        service.durations_us.sort()
-        service.median_us = service.durations_us[(len(service.durations_us) - 1) // 2]
-    for calls in requests:
-        _count_parallel(calls, caller.services)
-    return caller
+            by_service[call.service].append(call)
+            durations_us[call.service].append(call.end_us - call.start_us)
+        for service, own in by_service.items():
+            if len(own) == 1:
+                slowest_us[service, 1].append(durations_us[service][-1])
+                continue
+            for group in _overlapping(own, min):
+                slowest_us[service, len(group)].append(max(call.end_us - call.start_us for call in group))
+    services = {service: Service(service, sorted(own), median_low(own)) for service, own in durations_us.items()}
+    for (service, at_once), slowest in slowest_us.items():
+        found = services[service]
+        found.at_once[at_once] = len(slowest)
+        found.slowest_us += sum(slowest)
+        found.cost_alone_us += sum(us - found.median_us for us in slowest if us > found.median_us)
+    return Caller(name, len(requests), services=services)
 
 
 def _waited(
-    calls: Sequence[Call], services: dict[str, Service], inner_us: dict[int, Counter[str]]
-) -> tuple[int, Counter[str]]:
+    calls: Sequence[Call], services: dict[str, Service], inner_us: dict[int, dict[str, int]]
+) -> tuple[int, dict[str, int]]:
     """How long calls were running in a request, and how much less that would have been without the slow calls to a service."""
     waited_us = 0
-    saved_us: Counter[str] = Counter()
+    saved_us: dict[str, int] = defaultdict(int)
     for group in _overlapping(calls, max):
         if len(group) == 1 and not group[0].inner:  # most are alone, so this saves most of the time
             call = group[0]
@@ -199,20 +211,6 @@ def _shorter_us(call: Call, service: Service, inner_us: Mapping[str, int]) -> di
     if lasted_us > service.median_us:
         shorter_us[service.name] = lasted_us - service.median_us
     return shorter_us
-
-
-def _count_parallel(calls: Sequence[Call], services: dict[str, Service]) -> None:
-    """Add the calls of a request that ran at once, for each service."""
-    by_service: dict[str, list[Call]] = defaultdict(list)
-    for call in calls:
-        by_service[call.service].append(call)
-    for name, own in by_service.items():
-        service = services[name]
-        for group in _overlapping(own, min) if len(own) > 1 else (own,):
-            slowest_us = max(call.end_us - call.start_us for call in group)
-            service.at_once[len(group)] += 1
-            service.slowest_us += slowest_us
-            service.cost_alone_us += max(0, slowest_us - service.median_us)
 
 
 def _overlapping(calls: Iterable[Call], end: Callable[[int, int], int]) -> Iterator[list[Call]]:
