@@ -86,8 +86,8 @@ class Sessions(Panes):
         end = time + self._gap
         own = self._keys.get(key) or _Key(self._created)
         starts, sessions = own.blocks[-1]
-        if own.is_large and (time < starts[0] or len(starts) > BLOCK):
-            starts, sessions = own.near(time)
+        is_elsewhere = own.is_large and (time < starts[0] or len(starts) > BLOCK)
+        starts, sessions = own.near(time) if is_elsewhere else (starts, sessions)
         index = bisect_right(starts, time)  # of the first session that begins after the record
         session = before if index and time < (before := sessions[index - 1]).end else None
         other = sessions[index] if index < len(sessions) and starts[index] < end else None
