@@ -41,8 +41,9 @@ def check_column(name: str, column: Any) -> None:
     """Refuse what is neither a name nor a function."""
     if not isinstance(column, str) and not callable(column):
         wrong = f"{name} must be the name of a column or a function of a record, not {type(column).__name__}"
-        several = ". For several columns, use lambda row: (row['shop'], row['day'])"
-        raise TypeError(wrong + several * isinstance(column, list | tuple))
+        if isinstance(column, list | tuple):
+            wrong += ". For several columns, use lambda row: (row['shop'], row['day'])"
+        raise TypeError(wrong)
 
 
 def getter(column: Column | None, stamped: bool = False) -> Callable[[Any], Any]:

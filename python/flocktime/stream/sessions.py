@@ -81,13 +81,13 @@ class Sessions(Panes):
         #: Decides ties of the agenda. A comparison in Python could be interrupted while the heap is in disorder.
         self._planned = count()
 
-    def add(self, record: Any, time: Any, _number: Any, key: Any, clock: Any) -> None:
+    def add(self, record: Any, time: Any, _number: Any, key: Any, clock: Any) -> None:  # noqa: PLR0912  # calls take too long
         """Add a record to its session, and set ``missed``. An exception has changed nothing."""
         end = time + self._gap
         own = self._keys.get(key) or _Key(self._created)
         starts, sessions = own.blocks[-1]
-        is_elsewhere = own.is_large and (time < starts[0] or len(starts) > BLOCK)
-        starts, sessions = own.near(time) if is_elsewhere else (starts, sessions)
+        if own.is_large and (time < starts[0] or len(starts) > BLOCK):
+            starts, sessions = own.near(time)
         index = bisect_right(starts, time)  # of the first session that begins after the record
         session = before if index and time < (before := sessions[index - 1]).end else None
         other = sessions[index] if index < len(sessions) and starts[index] < end else None
