@@ -143,5 +143,4 @@ class _CallLines(Lines):
         names = [name or UNNAMED for name in self.names]
         for start_us, end_us, caller, service, request, answer in found:
             inner = [] if answer is None else self.requests[answer]
-            fields = names[caller], names[service], start_us, end_us, inner
-            self.requests[request].append(tuple.__new__(Call, fields))  # ``Call(...)`` takes twice as long
+            self.requests[request].append(Call(names[caller], names[service], start_us, end_us, inner))
