@@ -8,17 +8,17 @@ import os
 import re
 import shutil
 import sys
+from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
 from tempfile import NamedTemporaryFile
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
 from flocktime.cli.replay import NOTHING_COMPARED, add_limits, input_file, limits, reading_progress
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from flocktime.replay.deskew import Correction, Output
+from flocktime.replay import LogError
+from flocktime.replay.deskew import Correction, OneTrace, Output, find_correction
+from flocktime.replay.formats.text import STDIN
+from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
 Correct the times of wrong clocks in traces: write the same file, in which the spans of these clocks are moved and marked.
@@ -48,10 +48,6 @@ def _trace_id(text: str) -> str:
 
 def run(options: argparse.Namespace) -> int:
     """Correct the files and return the exit code."""
-    from flocktime.replay import LogError
-    from flocktime.replay.deskew import find_correction
-    from flocktime.replay.recording import printable
-
     paths: list[Path] = []
 
     def say(text: str) -> None:
@@ -105,8 +101,6 @@ def _check_output(options: argparse.Namespace) -> None:
 @contextmanager
 def _on_disk(path: Path) -> Iterator[Path]:
     """A file that can be read several times: pipes are copied."""
-    from flocktime.replay.formats.text import STDIN
-
     if path.is_file() or path.is_dir() or (path != STDIN and not path.exists()):
         yield path
         return
@@ -122,7 +116,6 @@ def _on_disk(path: Path) -> Iterator[Path]:
 def _write(
     correction: Correction, paths: list[Path], options: argparse.Namespace, on_read: Callable[[int], object]
 ) -> None:
-    from flocktime.replay.deskew import OneTrace
 
     output: Path | None = options.output
     if options.trace is not None:

@@ -6,6 +6,7 @@ import argparse
 from typing import Final
 
 from flocktime.cli.console import whole
+from flocktime.flock import new_key
 
 DESCRIPTION: Final = "Keys of a flock."
 
@@ -24,7 +25,5 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Print a key. Returns the exit code."""
-    from flocktime.flock import new_key
-
     print(new_key(options.id))
     return 0

@@ -1,7 +1,7 @@
 """The ``flocktime`` command.
 
-Each subcommand is a module with ``DESCRIPTION``, ``add_arguments`` and ``run``, which returns the exit code. It imports late
-what it needs.
+Each subcommand is a module with ``DESCRIPTION``, ``add_arguments`` and ``run``, which returns the exit code. It imports
+optional packages late, so that its help works without them.
 """
 
 from __future__ import annotations

@@ -8,14 +8,17 @@ from collections.abc import Iterable, Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
+from flocktime import FlockError
 from flocktime._backend import require_compiled_backend
 from flocktime._common.former import add_keys
-from flocktime.cli.console import CommandError, check_writable, number, progress_bar, require, whole
+from flocktime.cli.console import CommandError, check_writable, number, progress_bar, require, whole, wide_console
+from flocktime.simulation import CATALOGUE, Limit, Outcome, Run, Scenario, Verdict, custom_scenario, find_scenario
+from flocktime.simulation.limits import EVERYWHERE
+from flocktime.simulation.running import read_latencies, read_scenario
 
 if TYPE_CHECKING:
     from rich.console import Console
 
-    from flocktime.simulation import Limit, Outcome, Run, Scenario, Verdict
 
 DESCRIPTION = """\
 Simulate a flock: the production protocol and clocks in a world with wrong clocks, bad networks and faulty members,
@@ -55,8 +58,6 @@ def _plot(text: str) -> Path:
 
 def run(options: argparse.Namespace) -> int:
     """List scenarios, or simulate one. Returns the exit code."""
-    from flocktime import FlockError
-
     if not options.list:
         require_compiled_backend("The simulator")
     if not options.json:
@@ -71,7 +72,6 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _list(options: argparse.Namespace) -> int:
-    from flocktime.simulation import CATALOGUE
 
     if options.json:
         print(json.dumps(add_keys("simulation", {"scenarios": [_scenario_data(each) for each in CATALOGUE.values()]})))
@@ -100,14 +100,12 @@ def _simulate(options: argparse.Namespace) -> int:
 
 def _scenario(options: argparse.Namespace) -> tuple[Scenario, bool]:
     """The scenario to simulate, and whether it is exactly the one that its limits are meant for."""
-    from flocktime.simulation import ScenarioError, custom_scenario, find_scenario, read_latencies, read_scenario
-
     file = options.file
     try:
         listed = find_scenario(options.scenario) if file is None else custom_scenario(read_scenario(file), file.stem)
         delay = None if options.latencies is None else read_latencies(options.latencies)
     except OSError as error:
-        raise ScenarioError(f"{error.filename}: {error.strerror}") from None
+        raise CommandError(f"{error.filename}: {error.strerror}") from None
     found = listed.with_changes(options.nodes, options.seconds, delay)
     return found, found == (listed.with_changes(delay=delay) if listed.needs_latencies else listed)
 
@@ -149,8 +147,6 @@ def _result_data(scenario: Scenario, runs: Sequence[Run], verdicts: Sequence[Ver
 def _console_and_table(*headings: str) -> tuple[Console, Any]:
     from rich.table import Table
 
-    from flocktime.cli.console import wide_console
-
     table = Table(box=None, pad_edge=False, header_style="bold")
     for heading in headings:
         table.add_column(heading, justify="right" if heading in ("members", "seconds", "worst", "median") else "left")
@@ -158,7 +154,6 @@ def _console_and_table(*headings: str) -> tuple[Console, Any]:
 
 
 def _print_list(scenarios: Iterable[Scenario]) -> None:
-    from flocktime.simulation.limits import EVERYWHERE
 
     console, table = _console_and_table("scenario", "members", "seconds", "description", "limits")
     group = ""

@@ -16,7 +16,7 @@ from typing import Any, Final, Literal, get_args, get_origin, get_type_hints
 
 from flocktime._common.errors import clean
 from flocktime._common.former import read_keys
-from flocktime.cli.console import require
+from flocktime.cli.console import require, wide_console
 from flocktime.cli.status_text import status_table
 from flocktime.cli.tcp import Address, DeadlineReader, connect, parse_address
 from flocktime.events.waiting import Deadline
@@ -91,7 +91,6 @@ def _print(options: argparse.Namespace, data: dict[str, Any], status: FlockStatu
         # In one piece, because a reader such as grep -q may leave after the first.
         print(json.dumps(data, indent=None if options.watch else 2) + "\n", end="", flush=True)
         return
-    from flocktime.cli.console import wide_console
 
     console = wide_console()
     if options.watch:

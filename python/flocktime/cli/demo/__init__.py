@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Final
 
 from flocktime._backend import require_compiled_backend
-from flocktime.cli.console import CommandError, check_writable, number, require
+from flocktime.cli.console import CommandError, check_writable, number, require, wide_console
 
 DESCRIPTION: Final = """\
 Run five services for some fifteen seconds, each with its own wrong clock.
@@ -100,7 +100,6 @@ def run(options: argparse.Namespace) -> int:
     require("rich", *(["matplotlib"] if options.report else []))
     from rich.console import Console
 
-    from flocktime.cli.console import wide_console
     from flocktime.cli.demo import summary
     from flocktime.cli.demo.plan import make_plan
     from flocktime.cli.demo.running import perform

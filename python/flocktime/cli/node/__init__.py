@@ -10,15 +10,16 @@ from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
-from typing import TYPE_CHECKING
 
+from flocktime import ClockError
 from flocktime._backend import require_compiled_backend
 from flocktime.cli.console import CommandError, number, require
+from flocktime.cli.node.files import WatchedFile, keys_from_environment, read_keys, read_peers
+from flocktime.cli.node.loop import Node
+from flocktime.cli.node.output import JsonOutput, Output, TableOutput, TextOutput
+from flocktime.cli.node.server import StatusServer
 from flocktime.cli.tcp import Address, parse_address
-
-if TYPE_CHECKING:
-    from flocktime import Flock
-    from flocktime.cli.node.output import Output
+from flocktime.flock import Flock
 
 DESCRIPTION = """\
 Run a flock member until a signal stops it (SIGINT, SIGTERM or SIGHUP). It gives a small flock enough votes for a
@@ -99,11 +100,6 @@ def run(options: argparse.Namespace) -> int:
     require_compiled_backend("A node")
     if sys.stdout.isatty() and not options.json:
         require("rich")
-    from flocktime import ClockError
-    from flocktime.cli.node.files import WatchedFile, keys_from_environment, read_keys, read_peers
-    from flocktime.cli.node.loop import Node
-    from flocktime.cli.node.server import StatusServer
-    from flocktime.flock import Flock
 
     peers_file = None if options.peers_file is None else WatchedFile(options.peers_file, read_peers)
     key_file = None if options.key_file is None else WatchedFile(options.key_file, read_keys)
@@ -162,8 +158,6 @@ def _explain_wait(page: Path | None, after_s: float = 1.0) -> Iterator[None]:
 
 
 def _output(options: argparse.Namespace) -> Output:
-    from flocktime.cli.node.output import JsonOutput, TableOutput, TextOutput
-
     if options.json:
         return JsonOutput()
     if sys.stdout.isatty():

@@ -8,13 +8,16 @@ import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from flocktime import BACKEND
 from flocktime.cli.console import CommandError, progress_bar, whole, without_garbage_collection
-
-if TYPE_CHECKING:
-    from flocktime.cli.replay.report import Outcome
-    from flocktime.replay import Limits
+from flocktime.cli.replay.report import Outcome, as_json, show, write_merged
+from flocktime.replay import Limits, LogError, ReplayResult, read_logs
+from flocktime.replay.formats.shiviz import compile_pattern
+from flocktime.replay.formats.text import STDIN
+from flocktime.replay.lines import Unsuited, summarise
+from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
 Judge recorded traces: how many effects do their wall clocks sort before their causes, and how many do timestamps of
@@ -53,8 +56,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def input_file(text: str) -> Path:
     """A log on the command line. ``-`` is standard input, and ``./-`` a file of that name."""
-    from flocktime.replay.formats.text import STDIN
-
     return STDIN if text == "-" else Path(text)
 
 
@@ -65,8 +66,6 @@ def reading_progress(options: argparse.Namespace, then: str = "comparing") -> It
     ``then`` names what is done after that. Meanwhile nothing searches for garbage: millions of objects are kept, and that
     would take a fifth of the time.
     """
-    from flocktime.replay.formats.text import STDIN
-
     files = [path for path in options.files if os.path.isfile(path)]  # noqa: PTH113  # never raises
     total = sum(path.stat().st_size for path in files)
     is_pipe = STDIN in options.files and STDIN not in files
@@ -100,24 +99,18 @@ def add_limits(parser: argparse.ArgumentParser) -> None:
 
 def limits(options: argparse.Namespace) -> Limits:
     """The limits that were given, else the default ones."""
-    from flocktime.replay import Limits
-
     given = {"max_mib": options.max_mib, "max_events": options.max_events}
     return Limits(**{name: value for name, value in given.items() if value is not None})
 
 
 def may_be_lines(options: argparse.Namespace) -> bool:
     """Whether to try the compiled reader of OTLP lines, which has no limits. It is not worth it for short files."""
-    from flocktime import BACKEND
-
     has_limits = options.max_mib is not None or options.max_events is not None
     is_possible = BACKEND == "compiled" and not has_limits and all(map(os.path.isfile, options.files))
     return is_possible and sum(path.stat().st_size for path in options.files) >= _LONG
 
 
 def _pattern(text: str) -> str:
-    from flocktime.replay.formats.shiviz import compile_pattern
-
     try:
         compile_pattern(text)
     except ValueError as error:
@@ -126,10 +119,6 @@ def _pattern(text: str) -> str:
 
 
 def run(options: argparse.Namespace) -> int:
-    from flocktime.cli.replay.report import as_json, show
-    from flocktime.replay import LogError, ReplayResult
-    from flocktime.replay.recording import printable
-
     if options.sample:
         options.files.append(SAMPLE)
     _check_files(options)
@@ -166,8 +155,7 @@ def _check_files(options: argparse.Namespace) -> None:
 
 
 def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> list[Outcome]:
-    from flocktime.replay import LogError, read_logs, replay
-    from flocktime.replay.lines import Unsuited, summarise
+    from flocktime.replay import replay  # late, so that tests can give it faulty clocks
 
     most = limits(options)
     if options.pattern is None and options.output is None and may_be_lines(options):
@@ -189,7 +177,6 @@ def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> 
 
 
 def _wrote(outcomes: list[Outcome], output: Path) -> bool:
-    from flocktime.cli.replay.report import write_merged
 
     try:
         with output.open("w", encoding="utf-8", newline="\n") as file:

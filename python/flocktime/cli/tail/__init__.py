@@ -6,7 +6,15 @@ import argparse
 import sys
 from typing import Final
 
+from flocktime.cli.console import require
 from flocktime.cli.replay import NOTHING_COMPARED, add_limits, input_file, limits, may_be_lines, reading_progress
+from flocktime.cli.tail.calls import calls_by_request, calls_in_lines
+from flocktime.cli.tail.cost import costs
+from flocktime.cli.tail.report import as_json, show
+from flocktime.replay import LogError
+from flocktime.replay.formats import read_spans
+from flocktime.replay.lines import Unsuited
+from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
 Show what slow calls cost: for each caller and service how long a call takes, how many run at once, the slowest of these,
@@ -24,15 +32,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace) -> int:
     """Read the traces, print what slow calls cost, and return the exit code."""
-    from flocktime.cli.console import require
-    from flocktime.cli.tail.calls import calls_by_request, calls_in_lines
-    from flocktime.cli.tail.cost import costs
-    from flocktime.cli.tail.report import as_json, show
-    from flocktime.replay import LogError
-    from flocktime.replay.formats import read_spans
-    from flocktime.replay.lines import Unsuited
-    from flocktime.replay.recording import printable
-
     if not options.json:
         require("rich")
     errors: list[LogError] = []

@@ -6,6 +6,7 @@ import json
 from collections.abc import Sequence
 from typing import Any, Final
 
+from flocktime.cli.console import wide_console
 from flocktime.cli.tail.cost import Caller, Costs, Service, quantile
 from flocktime.replay import LogError
 from flocktime.replay.recording import MAX_QUOTED, printable
@@ -78,8 +79,6 @@ def show(costs: Costs, notes: Sequence[str]) -> None:
     """Print a table, remarks, and last the service whose slow calls cost most."""
     from rich.table import Table
     from rich.text import Text
-
-    from flocktime.cli.console import wide_console
 
     rows = _rows(costs.callers)
     console = wide_console()
