@@ -18,8 +18,9 @@ from flocktime.cli.node.files import WatchedFile, keys_from_environment, read_ke
 from flocktime.cli.node.loop import Node
 from flocktime.cli.node.output import JsonOutput, Output, TableOutput, TextOutput
 from flocktime.cli.node.server import StatusServer
-from flocktime.cli.tcp import Address, parse_address
+from flocktime.cli.tcp import parse_address
 from flocktime.flock import Flock
+from flocktime.web.files import is_loopback
 
 DESCRIPTION = """\
 Run a flock member until a signal stops it (SIGINT, SIGTERM or SIGHUP). It gives a small flock enough votes for a
@@ -128,14 +129,7 @@ def run(options: argparse.Namespace) -> int:
             server = None if options.status is None else StatusServer(options.status, flock)
         except OSError as error:
             raise CommandError(f"--status {options.status}: {error.strerror or error}") from None
-        node = Node(
-            flock,
-            _output(options),
-            peers=options.peer,
-            peers_file=peers_file,
-            key_file=key_file,
-            new_epoch=options.advance_epoch,
-        )
+        node = Node(flock, _output(options), options.peer, peers_file, key_file, new_epoch=options.advance_epoch)
         try:
             return node.run(None if server is None else str(server.address), _risks(options, flock))
         finally:
@@ -173,8 +167,8 @@ def _risks(options: argparse.Namespace, flock: Flock) -> list[str]:
     found = []
     if not options.peer and options.peers_file is None:
         found.append("no peers: waiting until other members ask this one")
-    host = Address((flock.address or "").rpartition(":")[0].strip("[]"), 0)
-    if options.key_file is None and options.key_env is None and not host.is_loopback:
+    host = (flock.address or "").rpartition(":")[0].strip("[]")
+    if options.key_file is None and options.key_env is None and not is_loopback(host):
         found.append("no key: everyone who can reach this address can influence the clock")
     if options.status is not None and not options.status.is_loopback:
         found.append(f"everyone who can reach {options.status} can read the status; it is not protected")

@@ -18,6 +18,7 @@ from flocktime.cli.status_text import state_text
 from flocktime.events.waiting import Deadline, take
 from flocktime.flock import Flock, StateChange
 from flocktime.flock.problems import replaced_text
+from flocktime.web.verdict import ENDED
 
 _INTERVAL_S: Final = 1.0
 #: A new epoch needs a quorum. The node reports that it waits after so many seconds, and then once a minute.
@@ -81,7 +82,7 @@ class Node:
             if text not in self._noted:
                 self.output.note(text)
         self._noted = urgent
-        if status.state in ("failed", "stopped", "detached"):
+        if status.state in ENDED:
             self.output.stopped(f"{status.state}: {status.io.get('failure')}")
             return False
         if self.new_epoch is not None:
@@ -97,12 +98,10 @@ class Node:
         except (CommandError, ClockError, ValueError) as error:
             self.output.note(f"{name} not updated: {error}")
         else:
-            ids = (
-                f" (ids {', '.join(key.partition(':')[0] for key in entries)}; the first signs)"
-                if name == "keys"
-                else ""
-            )
-            self.output.note(f"{len(entries)} {name} read from {file.path}{ids}")
+            note = f"{len(entries)} {name} read from {file.path}"
+            if name == "keys":
+                note += f" (ids {', '.join(key.partition(':')[0] for key in entries)}; the first signs)"
+            self.output.note(note)
 
     def _begin_epoch(self, reason: str) -> None:
         try:
@@ -111,12 +110,10 @@ class Node:
             if error.epoch == Timestamp.MAX.epoch:
                 self.new_epoch = None
                 self.output.note(str(error))
-                return
-            if self._checks % 60 == _QUORUM_DELAY:
+            elif self._checks % 60 == _QUORUM_DELAY:
                 status = self.flock.status()
-                self.output.note(
-                    f"waiting for a quorum to begin the new epoch: {state_text(status)}, {status.voters} voted"
-                )
+                votes = f"{state_text(status)}, {status.voters} voted"
+                self.output.note(f"waiting for a quorum to begin the new epoch: {votes}")
             return
         self.new_epoch = None
         self.output.note(f"epoch {timestamp.epoch} begins at {timestamp}: {reason}")

@@ -124,7 +124,7 @@ class TableOutput(Output):
         from rich.live import Live
 
         self._console = console
-        self._live = Live(console=self._console, auto_refresh=False, transient=True)
+        self._live = Live(console=console, auto_refresh=False, transient=True)
         self._notes: deque[str] = deque(maxlen=5)
         self._latest: FlockStatus | None = None
 

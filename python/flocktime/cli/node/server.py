@@ -52,18 +52,12 @@ class StatusServer(ThreadingMixIn, TCPServer):
     def process_request(self, request: Any, client_address: Any) -> None:
         """Start a thread for a request, as soon as there are few enough."""
         self._free.acquire()
-        try:
-            super().process_request(request, client_address)
-        except BaseException:  # no thread has started
-            self._free.release()
-            raise
+        super().process_request(request, client_address)
 
-    def process_request_thread(self, request: Any, client_address: Any) -> None:
-        """Answer a request."""
-        try:
-            super().process_request_thread(request, client_address)
-        finally:
-            self._free.release()
+    def shutdown_request(self, request: Any) -> None:
+        """The base class calls this once for each request, also if its thread could not be started."""
+        self._free.release()
+        super().shutdown_request(request)
 
     def close(self) -> None:
         """Stop listening, after the current request."""
