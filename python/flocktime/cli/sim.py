@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import argparse
 import json
-from collections.abc import Iterable, Sequence
+from collections.abc import Sequence
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
@@ -17,7 +17,7 @@ from flocktime.simulation.limits import EVERYWHERE
 from flocktime.simulation.running import read_latencies, read_scenario
 
 if TYPE_CHECKING:
-    from rich.console import Console
+    from rich.table import Table
 
 
 DESCRIPTION = """\
@@ -65,19 +65,13 @@ def run(options: argparse.Namespace) -> int:
     if options.plot is not None:
         require("matplotlib")
         check_writable("--plot", options.plot)
+    if options.list:
+        _list(as_json=options.json)
+        return 0
     try:
-        return _list(options) if options.list else _simulate(options)
+        return _simulate(options)
     except FlockError as error:
         raise CommandError(str(error)) from None
-
-
-def _list(options: argparse.Namespace) -> int:
-
-    if options.json:
-        print(json.dumps(add_keys("simulation", {"scenarios": [_scenario_data(each) for each in CATALOGUE.values()]})))
-    else:
-        _print_list(CATALOGUE.values())
-    return 0
 
 
 def _simulate(options: argparse.Namespace) -> int:
@@ -144,39 +138,36 @@ def _result_data(scenario: Scenario, runs: Sequence[Run], verdicts: Sequence[Ver
     }
 
 
-def _console_and_table(*headings: str) -> tuple[Console, Any]:
+def _table(*headings: str) -> Table:
     from rich.table import Table
 
     table = Table(box=None, pad_edge=False, header_style="bold")
     for heading in headings:
         table.add_column(heading, justify="right" if heading in ("members", "seconds", "worst", "median") else "left")
-    return wide_console(), table
+    return table
 
 
-def _print_list(scenarios: Iterable[Scenario]) -> None:
-
-    console, table = _console_and_table("scenario", "members", "seconds", "description", "limits")
+def _list(*, as_json: bool) -> None:
+    if as_json:
+        print(json.dumps(add_keys("simulation", {"scenarios": [_scenario_data(each) for each in CATALOGUE.values()]})))
+        return
+    console, table = wide_console(), _table("scenario", "members", "seconds", "description", "limits")
     group = ""
-    for scenario in scenarios:
+    for scenario in CATALOGUE.values():
         if scenario.group != group:
             group = scenario.group
             table.add_section()
             table.add_row(f"[bold]{group}[/bold]")
         remark = " (needs --latencies)" if scenario.needs_latencies else " (takes minutes)" if scenario.is_large else ""
         limits = [f"{limit.name} {limit.text}" for limit in scenario.limits if limit.text and limit not in EVERYWHERE]
-        table.add_row(
-            scenario.name,
-            str(scenario.data["nodes"]),
-            f"{scenario.data['seconds']:g}",
-            scenario.description + remark,
-            "; ".join(limits),
-        )
+        members, seconds = str(scenario.data["nodes"]), f"{scenario.data['seconds']:g}"
+        table.add_row(scenario.name, members, seconds, scenario.description + remark, "; ".join(limits))
     console.print(table)
     console.print("In every run: clocks and timestamps never go back, and no timestamp is beyond the drift limit.")
 
 
 def _print_result(scenario: Scenario, runs: Sequence[Run], verdicts: Sequence[Verdict], *, is_listed: bool) -> None:
-    console, table = _console_and_table("", "worst", "median", "limit", "")
+    console, table = wide_console(), _table("", "worst", "median", "limit", "")
     for verdict in verdicts:
         limit, word = verdict.limit, ""
         if verdict.passed is not None:
@@ -185,8 +176,10 @@ def _print_result(scenario: Scenario, runs: Sequence[Run], verdicts: Sequence[Ve
             word = "needs 8 seeds"
         table.add_row(limit.name, limit.format(verdict.worst), limit.format(verdict.median), limit.text, word)
     lines = [f"{scenario.name}: {scenario.description}"]
-    for each in runs:
-        lines += _outcome_lines(each.outcome, is_step_alone="synchronous" in scenario.data)
+    for outcome in (run.outcome for run in runs):
+        lines.append(f"seed {outcome.seed}: {outcome.nodes} members, {outcome.seconds:g} s, trace {outcome.trace}")
+        if "synchronous" not in scenario.data:  # the correction step alone has no members to report on
+            lines += _outcome_lines(outcome)
     console.print("\n".join(lines), markup=False, soft_wrap=True)
     console.print(table)
     if not is_listed:
@@ -197,16 +190,12 @@ def _print_result(scenario: Scenario, runs: Sequence[Run], verdicts: Sequence[Ve
     console.print(f"MISSED: {', '.join(missed)}" if missed else passed, markup=False, soft_wrap=True)
 
 
-def _outcome_lines(outcome: Outcome, *, is_step_alone: bool) -> list[str]:
+def _outcome_lines(outcome: Outcome) -> list[str]:
     summary, totals = outcome.summary, outcome.totals
-    title = f"seed {outcome.seed}: {outcome.nodes} members, {outcome.seconds:g} s, trace {outcome.trace}"
-    if is_step_alone:
-        return [title]
     skew = "no members are synchronised"
     if summary.skew_max_ns is not None and summary.skew_median_ns is not None:
         skew = f"{summary.skew_max_ns / 1e3:.1f} µs at most, {summary.skew_median_ns / 1e3:.1f} µs median"
     return [
-        title,
         f"  skew in the last quarter: {skew}",
         f"  all within 1 ms {_after(summary.below_1ms_s)}, within 100 µs {_after(summary.below_100us_s)}",
         f"  clocks went back: {totals.clocks_backward}; clock steps after the first synchronisation: {totals.jumps_joined}",

@@ -68,9 +68,8 @@ def _line(axes: Any, series: Sequence[Sample], number: Callable[[Sample], float 
     samples = _thinned(series)
     numbers = [number(sample) for sample in samples]
     if any(value is not None for value in numbers):
-        values = [
-            math.nan if value is None else max(value / 1e3, _MIN_US) for value in numbers
-        ]  # NaN interrupts the line
+        # NaN interrupts the line.
+        values = [math.nan if value is None else max(value / 1e3, _MIN_US) for value in numbers]
         axes.plot([sample.t_s for sample in samples], values, **style)
 
 

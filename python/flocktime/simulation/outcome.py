@@ -142,9 +142,8 @@ class Outcome:
     summary: Summary
     totals: Totals
     accused: tuple[Accusation, ...]  #: the 64 members with the most accusers
-    members: tuple[
-        MemberOutcome, ...
-    ]  #: all members; of a large flock up to 256 that are not honest or not synchronised
+    #: All members; of a large flock up to 256 that are not honest or not synchronised.
+    members: tuple[MemberOutcome, ...]
     series: tuple[Sample, ...]
 
     @classmethod

@@ -23,7 +23,8 @@ Progress = Callable[[float], object]
 
 _MAX_SEED: Final = 2**64 - 1
 _MAX_BYTES: Final = 64 << 20  # latencies between a thousand places fit
-_LATENCY: Final = re.compile(r"(?P<min>[\d.]+)/(?P<avg>[\d.]+)/(?P<max>[\d.]+)/(?P<mdev>[\d.]+):(?P<place>\S+)")
+_NUMBER: Final = r"(\d+(?:\.\d*)?|\.\d+)"
+_LATENCY: Final = re.compile(rf"{_NUMBER}/{_NUMBER}/{_NUMBER}/{_NUMBER}:(?P<place>\S+)")
 
 
 class ScenarioError(FlockError, ValueError):
@@ -130,11 +131,8 @@ def _read_trips(file: Path) -> dict[str, dict[str, float]]:
         if not line.strip():
             continue
         match = _LATENCY.fullmatch(line.strip())
-        try:
-            values = [float(match[name]) for name in ("min", "avg", "max", "mdev")] if match else []
-        except ValueError:  # such as 1.2.3
-            values = []
-        if match is None or not values or not values[0] <= values[1] <= values[2] or not math.isfinite(sum(values)):
+        values = [float(text) for text in match.groups()[:4]] if match else []
+        if match is None or not values[0] <= values[1] <= values[2] or not math.isfinite(sum(values)):
             raise ScenarioError(f"{file}, line {number}: must be min/avg/max/mdev:place, is {line[:80]!r}")
         if match["place"] in trips:
             raise ScenarioError(f"{file}, line {number}: {match['place']} is listed twice")
