@@ -76,11 +76,7 @@ def run(options: argparse.Namespace) -> int:
 
 
 def _check_output(options: argparse.Namespace) -> None:
-    """Refuse what would overwrite a file or mix several.
-
-    Raises:
-        ValueError: where the output goes is unclear, or it would replace the input.
-    """
+    """Raise ``ValueError`` if the output would overwrite an input or mix several."""
     output: Path | None = options.output
     if len(options.files) > 1 and options.trace is None and (output is None or not output.is_dir()):
         raise ValueError("several files need --output FOLDER, which must exist, or --trace ID")

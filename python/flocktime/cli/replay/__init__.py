@@ -133,9 +133,13 @@ def run(options: argparse.Namespace) -> int:
             exit_codes.add(1)
         elif not result.diagnosis.compared:
             exit_codes.add(NOTHING_COMPARED)
+    if options.output is not None:
+        try:
+            write_merged(outcomes, options.output)
+        except OSError as error:
+            print(f"flocktime replay: {options.output}: {error.strerror or error}", file=sys.stderr)
+            exit_codes.add(2)
     exit_code = next(code for code in (2, 1, NOTHING_COMPARED, 0) if code in exit_codes)
-    if options.output is not None and not _wrote(outcomes, options.output):
-        exit_code = 2
     if options.json:
         print(as_json(outcomes, exit_code))
     else:
@@ -174,14 +178,3 @@ def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> 
         except LogError as error:
             outcomes.append((files, error))
     return outcomes
-
-
-def _wrote(outcomes: list[Outcome], output: Path) -> bool:
-
-    try:
-        with output.open("w", encoding="utf-8", newline="\n") as file:
-            write_merged(outcomes, file)
-    except OSError as error:
-        print(f"flocktime replay: {output}: {error.strerror or error}", file=sys.stderr)
-        return False
-    return True

@@ -13,7 +13,7 @@ from datetime import UTC, datetime, timedelta
 from heapq import merge
 from operator import itemgetter
 from pathlib import Path
-from typing import IO, Any, Final
+from typing import Any, Final
 
 from flocktime._common.former import add_keys
 from flocktime.replay import LogError, ReplayResult, Suspect
@@ -86,19 +86,17 @@ def _inverted(inverted: int, judged: int) -> str:
     return f"{inverted} of {judged} effects sorted before their cause"
 
 
-def _contradictions(result: ReplayResult) -> list[str]:
-    found = []
+def _contradictions(result: ReplayResult) -> Iterator[str]:
     if inverted := result.by_timestamp.inverted:
         cause, effect = (result.recording.events[position] for position in (inverted[0].cause, inverted[0].effect))
-        found.append(
+        yield (
             f"{len(inverted)} effects do not have a later timestamp than their cause; the first is on line {effect.line}, "
             f"its cause on line {cause.line}"
         )
     if result.repeated:
-        found.append(f"{result.repeated} timestamps were issued more than once")
+        yield f"{result.repeated} timestamps were issued more than once"
     if result.strayed:
-        found.append(f"{result.strayed} timestamps have a time that no clock in their causal past has shown")
-    return found
+        yield f"{result.strayed} timestamps have a time that no clock in their causal past has shown"
 
 
 def as_json(outcomes: list[Outcome], exit_code: int) -> str:
@@ -168,20 +166,18 @@ def _suspect(suspect: Suspect) -> dict[str, Any]:
     return {"side": "ahead" if values.pop("ahead") else "behind", **values}
 
 
-def write_merged(outcomes: list[Outcome], file: IO[str]) -> None:
+def write_merged(outcomes: list[Outcome], path: Path) -> None:
     """Write the events of all files in the order of their timestamps, one JSON object a line."""
     ordered = [result.ordered() for _, result in outcomes if isinstance(result, ReplayResult)]
-    for timestamp, event in merge(*ordered, key=itemgetter(0)):
-        row = {
-            "timestamp": str(timestamp),
-            "process": event.process,
-            "label": event.label,
-            "wall": None if event.wall_us is None else _iso(event.wall_us),
-            "file": event.file,
-            "line": event.line,
-        }
-        file.write(json.dumps(add_keys("replay", row)) + "\n")
-
-
-def _iso(wall_us: int) -> str:
-    return f"{_EPOCH + timedelta(microseconds=wall_us):%Y-%m-%dT%H:%M:%S.%fZ}"
+    with path.open("w", encoding="utf-8", newline="\n") as file:
+        for timestamp, event in merge(*ordered, key=itemgetter(0)):
+            wall = None if event.wall_us is None else _EPOCH + timedelta(microseconds=event.wall_us)
+            row = {
+                "timestamp": str(timestamp),
+                "process": event.process,
+                "label": event.label,
+                "wall": None if wall is None else f"{wall:%Y-%m-%dT%H:%M:%S.%fZ}",
+                "file": event.file,
+                "line": event.line,
+            }
+            file.write(json.dumps(add_keys("replay", row)) + "\n")
