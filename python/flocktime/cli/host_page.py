@@ -65,11 +65,6 @@ class Moment:
         return cls(time.time_ns() // 1000, None if raw is None else time.clock_gettime_ns(raw), boot)
 
 
-def is_path(value: str) -> bool:
-    """Whether the argument of ``flocktime inspect`` is a file: no form of a timestamp contains a separator."""
-    return os.sep in value or os.path.lexists(value)
-
-
 def run(path: str, *, as_json: bool) -> int:
     """Print the page. Returns the exit code: 1 if it has problems, 2 if the file cannot be read."""
     try:
@@ -148,7 +143,8 @@ def describe(
     if len(page["records"]) == 2 and not valid:
         problems.append("no lease record is left. To start as a new node, stop all processes and remove the file")
     if valid:
-        path = "/dev/shm/flocktime-" + next(record["memory"] for record in page["records"] if record["current"])
+        current = next(record for record in page["records"] if record["current"])
+        path = f"/dev/shm/flocktime-{current['memory']}"
         if size == FORMER_SIZE:  # its memory begins with the boot, and means nothing after it
             words = (content[at : at + 8] for at in (SIZE, SIZE + 8))
             boot = "".join(f"{int.from_bytes(word, sys.byteorder):016x}" for word in words)
@@ -156,8 +152,7 @@ def describe(
         else:
             known, block = FORMAT, memory(path)
         page["memory"] = {"path": path} | _memory(block, known, node, now, problems)
-        bound = next(record["bound"] for record in page["records"] if record["current"])
-        reached = page["memory"]["last"] if page["memory"]["valid"] else bound
+        reached = page["memory"]["last"] if page["memory"]["valid"] else current["bound"]
         os_offset_us = (page["memory"]["flock"] or {}).get("os_offset_us") or 0
         page["ahead_us"] = Timestamp.from_str(reached).physical_us - (now.wall_us - os_offset_us)
     return page

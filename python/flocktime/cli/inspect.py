@@ -7,6 +7,7 @@ from __future__ import annotations
 
 import argparse
 import json
+import os
 import re
 import sys
 import time
@@ -46,7 +47,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace, now_us: int | None = None) -> int:
     """Decode and print. Returns the exit code: 2 if the value is not a timestamp, 1 for a page with problems."""
-    if options.form is None and host_page.is_path(options.value):
+    is_path = os.sep in options.value or os.path.lexists(options.value)  # no form of a timestamp contains a separator
+    if options.form is None and is_path:
         return host_page.run(options.value, as_json=options.json)
     try:
         timestamp, form = read(options.value, options.form)
@@ -97,9 +99,8 @@ def _from_repr(text: str) -> Timestamp:
     match = _REPR.fullmatch(text)
     if match is None:
         raise ValueError("must be Timestamp(physical_us=..., logical=..., node=..., epoch=...)")
-    physical_us, logical, node, epoch = (
-        int(part or "0", 16 if (part or "").startswith("0x") else 10) for part in match.groups()
-    )
+    parts = match.groups(default="0")
+    physical_us, logical, node, epoch = (int(part, 16 if part.startswith("0x") else 10) for part in parts)
     return Timestamp(physical_us, logical, node=node, epoch=epoch)
 
 

@@ -156,9 +156,7 @@ def say(**message: Any) -> None:
 
 async def main(name: str) -> None:
     """Run the service until standard input ends."""
-    logging.getLogger("flocktime").addHandler(
-        logging.NullHandler()
-    )  # the demonstration itself reports refused timestamps
+    logging.getLogger("flocktime").addHandler(logging.NullHandler())  # the parent reports refused timestamps
     commands = asyncio.StreamReader()
     await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
     given = json.loads(await commands.readline())

@@ -133,13 +133,8 @@ def _told(order: Order, positions: Sequence[int]) -> list[Text]:
     """The events in this order, with a mark at each effect that comes before its cause."""
     place = {position: place for place, position in enumerate(positions)}
     early = {edge.effect for edge in order.messages if edge.effect in place and place[edge.effect] < place[edge.cause]}
-    return [
-        Text(
-            f"{'✗' if position in early else ' '} {order.events[position]}",
-            "red" if position in early else "",
-        )
-        for position in positions
-    ]
+    events = order.events
+    return [Text(f"✗ {events[at]}", "red") if at in early else Text(f"  {events[at]}") for at in positions]
 
 
 def _counts(judged: Verdict) -> dict[str, int]:

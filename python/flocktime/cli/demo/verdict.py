@@ -135,7 +135,8 @@ def typical_skew_us(run: Run) -> float | None:
     for moment in moments(run.services.samples):
         if min(sample.at for sample in moment.values()) > settled_ns:
             skew_us = spread(synchronised(moment, run.plan.runaway, run.jumped_ns))
-            found += [] if skew_us is None else [skew_us]
+            if skew_us is not None:
+                found.append(skew_us)
     return sorted(found)[int(MOST * (len(found) - 1))] if found else None
 
 
