@@ -100,23 +100,14 @@ def with_own_code(loop: Loop, name: str) -> Loop:
 
 @dataclass(frozen=True, slots=True, eq=False)
 class Subject:
-    """A call to time.
+    """A call to time."""
 
-    Attributes:
-        operation: what is called; subjects with the same operation are compared.
-        owner: the implementation or package that it belongs to.
-        loop: the loop that calls it.
-        values: the arguments of the loop.
-        results: results of one step; the time is divided by it.
-        note: a remark for a fair comparison.
-    """
-
-    operation: str
-    owner: str
+    operation: str  #: what is called; subjects with the same operation are compared
+    owner: str  #: the implementation or package that it belongs to
     loop: Loop
-    values: tuple[object, ...] = ()
-    results: int = 1
-    note: str = ""
+    values: tuple[object, ...] = ()  #: the arguments of the loop
+    results: int = 1  #: results of one step; the time is divided by it
+    note: str = ""  #: a remark for a fair comparison
 
     @property
     def label(self) -> str:

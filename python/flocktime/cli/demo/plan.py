@@ -18,38 +18,23 @@ JUMP_YEAR: Final = 2051
 
 @dataclass(frozen=True, slots=True)
 class ServicePlan:
-    """One service and its oscillator.
+    """One service and its oscillator."""
 
-    Attributes:
-        name: its name, also in the process list.
-        offset_us: how far its wall clock is ahead at the start, in microseconds.
-        ppm: how much faster its oscillator runs, in parts per million.
-    """
-
-    name: str
-    offset_us: int
-    ppm: float
+    name: str  #: also in the process list
+    offset_us: int  #: how far its wall clock is ahead at the start
+    ppm: float  #: how much faster its oscillator runs, in parts per million
 
 
 @dataclass(frozen=True, slots=True)
 class Plan:
-    """One demonstration.
+    """One demonstration."""
 
-    Attributes:
-        seed: determines everything else, and the requests.
-        seconds: how long requests are sent at least.
-        services: all services.
-        runaway: the service whose oscillator jumps to the year 2051.
-        behind: the service whose wall clock is an hour behind.
-        restarted: the service that is stopped and started again.
-    """
-
-    seed: int
-    seconds: float
+    seed: int  #: determines everything else, and the requests
+    seconds: float  #: how long requests are sent at least
     services: tuple[ServicePlan, ...]
-    runaway: str
-    behind: str
-    restarted: str
+    runaway: str  #: the service whose oscillator jumps to the year 2051
+    behind: str  #: the service whose wall clock is an hour behind
+    restarted: str  #: the service that is stopped and started again
 
 
 def make_plan(seed: int, seconds: float) -> Plan:

@@ -31,16 +31,7 @@ class DemoFailed(CommandError):
 
 
 class Services:
-    """The services of a plan, each with several worker processes.
-
-    Attributes:
-        ports: the port of each worker, which stays the same when a service is restarted.
-        nodes: the service of each node id, in hexadecimal.
-        samples: all samples of each service.
-        latest: the latest sample of each running service.
-        accusers: for each service, the others that have called its clock wrong.
-        logs: the logs of all processes that have ended: the service, and what ``Service._record`` was given.
-    """
+    """The services of a plan, each with several worker processes, and everything that they have reported."""
 
     def __init__(self, plan: Plan, folder: Path, tasks: asyncio.TaskGroup) -> None:
         self._plan = {service.name: service for service in plan.services}
@@ -49,11 +40,14 @@ class Services:
         self._listeners = {
             name: [socket.create_server(("127.0.0.1", 0)) for _ in range(WORKERS)] for name in self._plan
         }
+        #: The port of each worker, which stays the same when a service is restarted.
         self.ports = {name: [each.getsockname()[1] for each in own] for name, own in self._listeners.items()}
-        self.nodes: dict[str, str] = {}
+        self.nodes: dict[str, str] = {}  #: the service of each node id, in hexadecimal
         self.samples: dict[str, list[Sample]] = {name: [] for name in self._plan}
-        self.latest: dict[str, Sample] = {}
+        self.latest: dict[str, Sample] = {}  #: of each running service
+        #: For each service, the others that have called its clock wrong.
         self.accusers: dict[str, set[str]] = {name: set() for name in self._plan}
+        #: Of all processes that have ended: the service, and what ``Service._record`` was given.
         self.logs: list[tuple[str, list[list[Any]]]] = []
         self._addresses: dict[str, str] = {}  # of the flock members
         self._inputs: dict[str, list[asyncio.StreamWriter]] = {}  # of the processes that run

@@ -42,22 +42,14 @@ class Mark:
 
 
 class Run:
-    """A demonstration that is running or has ended.
-
-    Attributes:
-        plan: what was planned.
-        services: the services, with everything that they have reported.
-        marks: what has happened.
-        requests: number of requests that were answered.
-        began_ns, jumped_ns: when requests began and when the clock jumped; 0 before that.
-    """
+    """A demonstration that is running or has ended."""
 
     def __init__(self, plan: Plan, services: Services, on_mark: Callable[[Run], object]) -> None:
         self.plan = plan
         self.services = services
         self.marks: list[Mark] = []
-        self.requests = 0
-        self.began_ns = self.jumped_ns = 0
+        self.requests = 0  #: those that were answered
+        self.began_ns = self.jumped_ns = 0  #: when requests began and when the clock jumped; 0 before that
         self._on_mark = on_mark
         self._draw = Random(plan.seed)
         self._numbers = count(1)

@@ -18,22 +18,13 @@ SAMPLE_S: Final = 0.1
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The clocks of one service at one moment.
+    """The clocks of one service at one moment."""
 
-    Attributes:
-        at: the host's monotonic clock, in nanoseconds.
-        ahead_us: the flock's time according to this service, minus the monotonic clock.
-        wall_us: its wall clock, minus the monotonic clock.
-        state: ``FlockStatus.state``.
-        wrong: the node ids that it considers wrong, in hexadecimal.
-        suspects_itself: it considers its own clock wrong.
-    """
-
-    at: int
-    ahead_us: float
-    wall_us: float
-    state: str
-    wrong: Sequence[str]
+    at: int  #: the host's monotonic clock, in nanoseconds
+    ahead_us: float  #: the flock's time according to this service, minus the monotonic clock
+    wall_us: float  #: its wall clock, minus the monotonic clock
+    state: str  #: ``FlockStatus.state``
+    wrong: Sequence[str]  #: the node ids that it considers wrong, in hexadecimal
     suspects_itself: bool
 
 

@@ -48,23 +48,14 @@ class Event(NamedTuple):
 
 @dataclass(slots=True)
 class Order:
-    """The merged logs, and how wall clocks and timestamps sort them.
-
-    Attributes:
-        events: all events.
-        messages: the edges from sending to receiving a message, without refused timestamps.
-        by_wall_clock: the verdict on the wall times of the messages.
-        by_timestamp: the verdict on the timestamps of the messages, and of successive events of each process.
-        repeated: number of timestamps that another event already has.
-        refused: number of refused timestamps by sender, receiver and error.
-    """
+    """The merged logs, and how wall clocks and timestamps sort them."""
 
     events: list[Event]
-    messages: list[Edge]
-    by_wall_clock: Verdict
-    by_timestamp: Verdict
-    repeated: int
-    refused: Counter[tuple[str, str, str]]
+    messages: list[Edge]  #: from sending to receiving, without refused timestamps
+    by_wall_clock: Verdict  #: on the messages
+    by_timestamp: Verdict  #: on the messages, and on successive events of each process
+    repeated: int  #: number of timestamps that another event already has
+    refused: Counter[tuple[str, str, str]]  #: number of refused timestamps by sender, receiver and error
 
     @property
     def contradictions(self) -> int:

@@ -27,19 +27,14 @@ _QUORUM_DELAY: Final = 20
 
 @dataclass
 class Node:
-    """A flock member with its output and the files that it follows.
-
-    Attributes:
-        peers: the peers that were given on the command line; those in ``peers_file`` are added.
-        new_epoch: the reason for a new epoch, which begins as soon as there is a quorum.
-    """
+    """A flock member with its output and the files that it follows."""
 
     flock: Flock
     output: Output
-    peers: Sequence[str] = ()
+    peers: Sequence[str] = ()  #: from the command line; those in ``peers_file`` are added
     peers_file: WatchedFile | None = None
     key_file: WatchedFile | None = None
-    new_epoch: str | None = None
+    new_epoch: str | None = None  #: the reason for a new epoch, which begins as soon as there is a quorum
     _checks: int = 0
     _noted: Sequence[str] = ()
     # Unlike queue.Queue, it may be used in a signal handler.

@@ -20,17 +20,13 @@ UNNAMED: Final = "(unnamed)"
 
 
 class Call(NamedTuple):
-    """One call, as its caller has measured it.
-
-    Attributes:
-        inner: the calls that the service has made to answer it: one of the lists that ``calls_by_request`` returns.
-    """
+    """One call, as its caller has measured it."""
 
     caller: str
     service: str
     start_us: int
     end_us: int
-    inner: list[Call]
+    inner: list[Call]  #: the calls that the service has made to answer it: one of the lists of ``calls_by_request``
 
 
 def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
@@ -76,13 +72,10 @@ _Place = tuple[str, str, str]  # trace id, span id, service
 
 
 class _Requests:
-    """Finds the request to which a span belongs: its topmost ancestor in the same service.
-
-    Attributes:
-        parents: the parent of each span that is no call. That of a request is empty, because it is another service's.
-    """
+    """Finds the request to which a span belongs: its topmost ancestor in the same service."""
 
     def __init__(self, spans: Sequence[Span]) -> None:
+        #: The parent of each span that is no call. That of a request is empty, because it is another service's.
         self.parents: dict[_Place, str] = {}
         for span in spans:
             if span.kind is None:

@@ -24,25 +24,15 @@ MAX_COMPARED: Final = 20
 
 @dataclass(slots=True)
 class Service:
-    """A service as one of its callers sees it. Times are in microseconds.
-
-    Attributes:
-        name: its name.
-        durations_us: of all calls, in ascending order.
-        median_us: their median.
-        at_once: how often so many calls ran at once.
-        slowest_us: the sum of the slowest of the calls that ran at once.
-        cost_us: how much less the caller would have waited if no call had taken longer than the median.
-        cost_alone_us: the same if the caller had never waited for another service at the same time.
-    """
+    """A service as one of its callers sees it."""
 
     name: str
-    durations_us: list[int] = field(default_factory=list)
+    durations_us: list[int] = field(default_factory=list)  #: of all calls, in ascending order
     median_us: int = 0
-    at_once: Counter[int] = field(default_factory=Counter)
-    slowest_us: int = 0
-    cost_us: int = 0
-    cost_alone_us: int = 0
+    at_once: Counter[int] = field(default_factory=Counter)  #: how often so many calls ran at once
+    slowest_us: int = 0  #: the sum of the slowest of the calls that ran at once
+    cost_us: int = 0  #: how much less the caller would have waited if no call had taken longer than the median
+    cost_alone_us: int = 0  #: the same if the caller had never waited for another service at the same time
 
     def mean_slowest_us(self) -> float:
         """The slowest of the calls that ran at once, as measured."""
@@ -56,36 +46,22 @@ class Service:
 
 @dataclass(slots=True)
 class Caller:
-    """A service that calls others.
-
-    Attributes:
-        name: its name.
-        requests: the number of its requests with calls.
-        waited_us: how long calls were running in all of them, in microseconds.
-        services: the services that it has called, by name.
-    """
+    """A service that calls others."""
 
     name: str
-    requests: int = 0
-    waited_us: int = 0
-    services: dict[str, Service] = field(default_factory=dict)
+    requests: int = 0  #: the number of its requests with calls
+    waited_us: int = 0  #: how long calls were running in all of them
+    services: dict[str, Service] = field(default_factory=dict)  #: those that it has called, by name
 
 
 @dataclass(slots=True)
 class Costs:
-    """What slow calls cost.
-
-    Attributes:
-        callers: all services that call others.
-        requests: the number of requests from outside: those that answer no call in the traces.
-        waited_us: how long calls were running in these, in microseconds.
-        saved_us: how much less these would have waited if no call to a service had taken longer than the median, by the
-            name of the service.
-    """
+    """What slow calls cost."""
 
     callers: list[Caller]
-    requests: int = 0
-    waited_us: int = 0
+    requests: int = 0  #: the number of requests from outside: those that answer no call in the traces
+    waited_us: int = 0  #: how long calls were running in these
+    #: By service, how much less these would have waited if no call to it had taken longer than the median.
     saved_us: Counter[str] = field(default_factory=Counter)
 
 
