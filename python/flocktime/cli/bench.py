@@ -52,7 +52,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Measure and print. Returns the exit code."""
     if not options.json:
         require("rich")
     subjects = [TIME_NS, *of_backend(FLOCKTIME, _backend)]
@@ -77,7 +76,6 @@ def run(options: argparse.Namespace) -> int:
 
 
 def of_backend(owner: str, backend: Any) -> list[Subject]:
-    """All operations of a backend."""
     buffer = backend.EventBuffer(16)
     return [
         *of_clock(owner, backend.Clock),

@@ -47,7 +47,6 @@ def _trace_id(text: str) -> str:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Correct the files and return the exit code."""
     paths: list[Path] = []
 
     def say(text: str) -> None:

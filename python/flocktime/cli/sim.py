@@ -57,7 +57,6 @@ def _plot(text: str) -> Path:
 
 
 def run(options: argparse.Namespace) -> int:
-    """List scenarios, or simulate one. Returns the exit code."""
     if not options.list:
         require_compiled_backend("The simulator")
     if not options.json:

@@ -45,7 +45,6 @@ def nothing(steps: Iterable[object]) -> int:
 
 
 def call(steps: Iterable[object], function: Callable[[], object]) -> int:
-    """``function()``."""
     start = clock_ns()
     for _ in steps:
         function()
@@ -53,7 +52,6 @@ def call(steps: Iterable[object], function: Callable[[], object]) -> int:
 
 
 def call_with(steps: Iterable[object], function: Callable[[Any], object], argument: object) -> int:
-    """``function(argument)``."""
     start = clock_ns()
     for _ in steps:
         function(argument)
@@ -63,7 +61,6 @@ def call_with(steps: Iterable[object], function: Callable[[Any], object], argume
 def push_and_pop(
     steps: Iterable[object], push: Callable[[Any], object], pop: Callable[[], object], event: object
 ) -> int:
-    """``push(event); pop()``."""
     start = clock_ns()
     for _ in steps:
         push(event)
@@ -72,7 +69,6 @@ def push_and_pop(
 
 
 def less(steps: Iterable[object], a: Any, b: Any) -> int:
-    """``a < b``."""
     start = clock_ns()
     for _ in steps:
         a < b  # noqa: B015
@@ -80,7 +76,6 @@ def less(steps: Iterable[object], a: Any, b: Any) -> int:
 
 
 def equal(steps: Iterable[object], a: object, b: object) -> int:
-    """``a == b``."""
     start = clock_ns()
     for _ in steps:
         a == b  # noqa: B015

@@ -95,7 +95,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Run the demonstration and return the exit code."""
     require_compiled_backend("The demonstration")
     require("rich", *(["matplotlib"] if options.report else []))
     from rich.console import Console

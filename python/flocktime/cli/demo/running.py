@@ -92,7 +92,6 @@ class Run:
         await asyncio.sleep(max(0.0, seconds - (monotonic_ns() - self.began_ns) / 1e9))
 
     def _is_called_wrong(self, name: str) -> bool:
-        """Whether all other services have called the clock of this one wrong."""
         return self.services.accusers[name] >= {*self.services.ports} - {name}
 
     def _suspect_themselves(self) -> bool:

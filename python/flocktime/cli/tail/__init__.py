@@ -31,7 +31,6 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 
 def run(options: argparse.Namespace) -> int:
-    """Read the traces, print what slow calls cost, and return the exit code."""
     if not options.json:
         require("rich")
     errors: list[LogError] = []
