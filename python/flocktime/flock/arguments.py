@@ -7,16 +7,14 @@ import secrets
 import socket
 import sys
 from collections.abc import Callable, Iterable
+from datetime import timedelta
 from functools import wraps
 from pathlib import Path
-from typing import TYPE_CHECKING, ParamSpec
+from typing import ParamSpec
 
 from flocktime._common.arguments import checked_str as check_str
 from flocktime._common.arguments import seconds, similar
 from flocktime._common.errors import _show
-
-if TYPE_CHECKING:
-    from datetime import timedelta
 
 __all__ = ["anchor_ns", "check_no_url", "check_str", "identity", "peer_names", "text", "with_known_names"]
 

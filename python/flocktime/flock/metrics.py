@@ -6,14 +6,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator
-from typing import TYPE_CHECKING, Any, Final, NamedTuple, get_args
+from typing import Any, Final, NamedTuple, get_args
 
+from flocktime._backend import Clock
 from flocktime._common.errors import ClockError, NotReady, TimestampRefused
-from flocktime.flock.status import FlockState, Verdict
-
-if TYPE_CHECKING:
-    from flocktime._backend import Clock
-    from flocktime.flock.status import FlockStatus
+from flocktime.flock.status import FlockState, FlockStatus, Verdict
 
 __all__ = ["Metric", "as_text", "read_metrics", "series"]
 

@@ -4,17 +4,14 @@ from __future__ import annotations
 
 import logging
 import threading
-from typing import TYPE_CHECKING, Final
+from collections.abc import Callable, Hashable, Iterable
+from typing import Final
 from weakref import WeakMethod
 
 from flocktime._common.errors import clean
 from flocktime._common.intervals import KERNEL_REFUSES
 from flocktime._common.steady import monotonic
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Hashable, Iterable
-
-    from flocktime.flock.status import FlockStatus, Suspect
+from flocktime.flock.status import FlockStatus, Suspect
 
 __all__ = ["SILENT_ROUNDS", "ProblemLog", "problems", "replaced_text", "span", "suspects_text"]
 

@@ -3,13 +3,11 @@
 from __future__ import annotations
 
 from dataclasses import asdict, dataclass, field
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
+from flocktime._backend import Clock, FlockMember
 from flocktime._common.errors import NotReady
 from flocktime._common.former import add_keys
-
-if TYPE_CHECKING:
-    from flocktime._backend import Clock, FlockMember
 
 __all__ = [
     "FlockState",

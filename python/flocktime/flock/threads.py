@@ -11,8 +11,9 @@ import time
 from collections.abc import Callable, Iterable, Iterator
 from concurrent.futures import ThreadPoolExecutor
 from datetime import timedelta
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from flocktime._backend import FlockMember
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import FlockError, NotReady
 from flocktime._common.steady import greenlet_sleep
@@ -21,12 +22,9 @@ from flocktime.flock.arguments import peer_names
 from flocktime.flock.problems import problems, suspects_text
 from flocktime.flock.status import FlockState, FlockStatus, StateChange, Suspect
 
-if TYPE_CHECKING:
-    from flocktime._backend import FlockMember
-
-    _Entry = tuple[int, FlockState, list[tuple[str, int, float | None, float | None]]]
-
 __all__ = ["PeerLookup", "ReadyWait", "StateCallbacks", "run_in_own_thread"]
+
+_Entry = tuple[int, FlockState, list[tuple[str, int, float | None, float | None]]]
 
 #: How long ``close`` waits for a user's code that is still running.
 _CLOSE_TIMEOUT_S: Final = 0.5

@@ -8,8 +8,10 @@ entries to heaps, and then changes everything else without such a point in betwe
 from __future__ import annotations
 
 from collections import OrderedDict, deque
+from collections.abc import Iterable
+from datetime import timedelta
 from heapq import heappop
-from typing import TYPE_CHECKING, Any, Final, Literal
+from typing import Any, Final, Literal
 
 from flocktime._common.arguments import integer, seconds
 from flocktime._common.errors import _show
@@ -27,10 +29,6 @@ from flocktime.order.version_vector import (
     covers,
     log_of,
 )
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-    from datetime import timedelta
 
 __all__ = ["CausalBuffer", "CausalBufferFull", "CausalBufferStats"]
 

@@ -2,15 +2,12 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable
 from heapq import heapify, heappop, heappush
-from typing import TYPE_CHECKING, Final
+from typing import Final
 
+from flocktime.order.delivery import Delivery
 from flocktime.order.version_vector import log_of
-
-if TYPE_CHECKING:
-    from collections.abc import Iterable
-
-    from flocktime.order.delivery import Delivery
 
 __all__ = ["Held", "Waits"]
 

@@ -6,23 +6,18 @@ import threading
 import weakref
 from collections.abc import Iterable
 from contextlib import suppress
+from datetime import timedelta
 from functools import partial
 from itertools import repeat
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any
+from typing import Any, Self
 
-from flocktime._backend import Timestamp
+from flocktime._backend import Clock, Timestamp
 from flocktime._common.steady import monotonic
 from flocktime.events import EventBuffer, ForkedBuffer
 from flocktime.events.waiting import take
 from flocktime.order.feeds import Feeds, Inbox
-
-if TYPE_CHECKING:
-    from datetime import timedelta
-    from typing import Self
-
-    from flocktime._backend import Clock
-    from flocktime.order.merge import Ordered, Watermark
+from flocktime.order.merge import Ordered, Watermark
 
 __all__ = ["Reading", "in_order"]
 

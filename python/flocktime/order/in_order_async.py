@@ -5,21 +5,19 @@ from __future__ import annotations
 import weakref
 from collections.abc import AsyncIterable
 from contextlib import suppress
+from datetime import timedelta
 from functools import partial
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, Self
 
+from flocktime._backend import Clock, Timestamp
 from flocktime._common.steady import monotonic
+from flocktime.events import EventBuffer
 from flocktime.events.waiting import wake_task
 from flocktime.order.feeds import Feeds
+from flocktime.order.merge import Ordered, Watermark
 
 if TYPE_CHECKING:
     import asyncio
-    from datetime import timedelta
-    from typing import Self
-
-    from flocktime._backend import Clock, Timestamp
-    from flocktime.events import EventBuffer
-    from flocktime.order.merge import Ordered, Watermark
 
     Waker = asyncio.Future[None]
 

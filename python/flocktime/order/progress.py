@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 import threading
 from bisect import bisect_left, insort
+from collections.abc import Callable, Iterable
 from contextlib import suppress
+from datetime import timedelta
 from functools import partial
 from queue import Empty, SimpleQueue
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 from weakref import WeakSet
 
 from flocktime._common.arguments import seconds
@@ -25,13 +27,9 @@ from flocktime.order.version_vector import (
     log_of,
 )
 
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable
-    from datetime import timedelta
-
-    Waker = Callable[[], object]
-
 __all__ = ["BufferProgress", "NotApplied", "Progress"]
+
+Waker = Callable[[], object]
 
 #: Below this number, no position is forgotten.
 MANY: Final = 1_000

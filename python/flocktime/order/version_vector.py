@@ -4,13 +4,10 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterable, Iterator, Mapping
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final, Self
 
 from flocktime._common.arguments import checked_int, checked_str, header_text
 from flocktime._common.errors import _show
-
-if TYPE_CHECKING:
-    from typing import Self
 
 __all__ = [
     "InvalidVersionVector",

@@ -10,16 +10,14 @@ from functools import lru_cache, partial
 from itertools import chain
 from typing import TYPE_CHECKING, Any
 
+from flocktime.stream.folds import Folding
 from flocktime.stream.merged import Merged
-from flocktime.stream.outcomes import Pane
+from flocktime.stream.outcomes import Aside, Missed, Pane
 from flocktime.stream.panes import Panes, Window, _new
-from flocktime.stream.times import BEFORE_ALL
+from flocktime.stream.times import BEFORE_ALL, Microseconds, Numbers
 
 if TYPE_CHECKING:
-    from flocktime.stream.folds import Folding
-    from flocktime.stream.outcomes import Aside, Missed
     from flocktime.stream.query import Windowed
-    from flocktime.stream.times import Microseconds, Numbers
 
 __all__ = ["Aligned"]
 

@@ -6,16 +6,12 @@ CSV files have text in all columns, pandas marks missing values as NaN, NumPy ha
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from decimal import Context, Decimal, InvalidOperation
 from operator import is_, itemgetter
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from flocktime._common.errors import _show
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    Column = str | Callable[[Any], Any]
 
 __all__ = [
     "EXACT",
@@ -30,6 +26,7 @@ __all__ = [
     "unlimited",
 ]
 
+Column = str | Callable[[Any], Any]
 
 #: The types of most values, which are calculated with as they are.
 NUMBERS: Final = frozenset((int, float))

@@ -6,24 +6,15 @@ parts.
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from dataclasses import dataclass
 from decimal import Decimal
 from itertools import chain
 from operator import gt, itemgetter, lt
-from typing import TYPE_CHECKING, Any, Protocol
+from typing import Any, Protocol
 
 from flocktime._common.interrupts import raise_interrupt
-from flocktime.stream.columns import EXACT, NUMBERS, check_column, getter, number, plain, unlimited
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from flocktime.stream.columns import Column
-
-    Get = Callable[[Any], Any]
-    #: Takes a state, a record and its time, and returns the new state.
-    Add = Callable[[Any, Any, Any], Any]
-    Merge = Callable[[Any, Any], Any]
+from flocktime.stream.columns import EXACT, NUMBERS, Column, check_column, getter, number, plain, unlimited
 
 __all__ = [
     "ColumnFold",
@@ -40,6 +31,11 @@ __all__ = [
     "min",
     "sum",
 ]
+
+Get = Callable[[Any], Any]
+#: Takes a state, a record and its time, and returns the new state.
+Add = Callable[[Any, Any, Any], Any]
+Merge = Callable[[Any, Any], Any]
 
 
 class Fold(Protocol):

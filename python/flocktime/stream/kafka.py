@@ -10,28 +10,25 @@ import json
 import logging
 import math
 import time
+from collections.abc import Callable, Iterator
 from contextlib import suppress
 from dataclasses import dataclass, field, replace
 from datetime import UTC, datetime
 from itertools import groupby, takewhile
-from typing import TYPE_CHECKING, Any, Final, cast
+from typing import Any, Final, cast
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource  # type: ignore[attr-defined]
 
 from flocktime._common.interrupts import raise_interrupt
 from flocktime._common.steady import monotonic
+from flocktime.stream.aligned import Aligned
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.panes import _new
+from flocktime.stream.query import Query
 from flocktime.stream.sources import _log_some
 from flocktime.stream.times import BEFORE_ALL, UNITS, WrongTime
 from flocktime.stream.windows import Session
-
-if TYPE_CHECKING:
-    from collections.abc import Callable, Iterator
-
-    from flocktime.stream.aligned import Aligned
-    from flocktime.stream.query import Query
 
 __all__ = ["Partition", "RecordsDeleted", "horizon", "results"]
 

@@ -3,15 +3,14 @@
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right, insort
-from typing import TYPE_CHECKING, Any
+from typing import Any
 
-if TYPE_CHECKING:
-    from flocktime.stream.folds import Merge
-
-    #: The first slice of a part of a window, and the state of that part.
-    Part = tuple[int, Any]
+from flocktime.stream.folds import Merge
 
 __all__ = ["Merged"]
+
+#: The first slice of a part of a window, and the state of that part.
+Part = tuple[int, Any]
 
 
 class Merged:

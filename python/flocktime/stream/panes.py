@@ -12,15 +12,13 @@ from heapq import heappop, heappush
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime._common.interrupts import raise_interrupt
-from flocktime.stream.outcomes import Aside, Pane
-from flocktime.stream.times import AFTER_ALL
+from flocktime.stream.folds import Folding
+from flocktime.stream.outcomes import Aside, Missed, Pane
+from flocktime.stream.times import AFTER_ALL, Microseconds, Numbers
 from flocktime.stream.triggers import Count, Every
 
 if TYPE_CHECKING:
-    from flocktime.stream.folds import Folding
-    from flocktime.stream.outcomes import Missed
     from flocktime.stream.query import Windowed
-    from flocktime.stream.times import Microseconds, Numbers
 
 __all__ = ["Panes", "Window"]
 

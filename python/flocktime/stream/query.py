@@ -2,26 +2,20 @@
 
 from __future__ import annotations
 
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Any, Never
+from typing import Any, Never
 
 from flocktime._common.arguments import integer
-from flocktime.stream.columns import check_column
-from flocktime.stream.folds import check_fold
+from flocktime.events import EventBuffer
+from flocktime.stream.columns import Column, check_column
+from flocktime.stream.folds import ColumnFold, Fold, check_fold
+from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.run import MAX_OPEN, Run
 from flocktime.stream.sources import is_buffer
-from flocktime.stream.times import UNITS, duration
+from flocktime.stream.times import UNITS, Duration, duration
 from flocktime.stream.triggers import Count, Every
 from flocktime.stream.windows import Session, Sliding, Tumbling
-
-if TYPE_CHECKING:
-    from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
-
-    from flocktime.events import EventBuffer
-    from flocktime.stream.columns import Column
-    from flocktime.stream.folds import ColumnFold, Fold
-    from flocktime.stream.outcomes import Aside, Pane
-    from flocktime.stream.times import Duration
 
 __all__ = ["Query", "Stream", "Windowed"]
 

@@ -3,15 +3,17 @@
 from __future__ import annotations
 
 import logging
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from itertools import chain
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._common.interrupts import raise_interrupt
+from flocktime.events import EventBuffer
 from flocktime.stream.aligned import Aligned
 from flocktime.stream.columns import NUMBERS, getter, plain_key
 from flocktime.stream.folds import Folding
-from flocktime.stream.outcomes import Aside, Report
+from flocktime.stream.outcomes import Aside, Pane, Report
 from flocktime.stream.sessions import Sessions
 from flocktime.stream.sources import is_buffer, panes, panes_async
 from flocktime.stream.times import (
@@ -27,10 +29,6 @@ from flocktime.stream.triggers import Every
 from flocktime.stream.windows import Session, Sliding
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
-
-    from flocktime.events import EventBuffer
-    from flocktime.stream.outcomes import Pane
     from flocktime.stream.query import Query, Stream, Windowed
 
 __all__ = ["MAX_OPEN", "Run"]

@@ -6,13 +6,12 @@ from bisect import bisect_right
 from itertools import count
 from typing import TYPE_CHECKING, Any, Final
 
+from flocktime.stream.folds import Folding
 from flocktime.stream.panes import Panes, Window
-from flocktime.stream.times import AFTER_ALL
+from flocktime.stream.times import AFTER_ALL, Microseconds, Numbers
 
 if TYPE_CHECKING:
-    from flocktime.stream.folds import Folding
     from flocktime.stream.query import Windowed
-    from flocktime.stream.times import Microseconds, Numbers
 
 __all__ = ["Sessions"]
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import logging
 from collections import Counter, deque
+from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from contextlib import suppress
 from functools import partial
 from inspect import isawaitable, iscoroutinefunction
@@ -18,8 +19,6 @@ from flocktime.events.waiting import Deadline, wait, wait_async
 from flocktime.stream.outcomes import Aside, Pane
 
 if TYPE_CHECKING:
-    from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
-
     from flocktime.stream.run import Run
 
 __all__ = ["is_buffer", "panes", "panes_async"]

@@ -2,18 +2,15 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
+from flocktime.stream.columns import Column
 from flocktime.stream.folds import _Count, _Max, _Mean, _Min, _Sum
+from flocktime.stream.query import Query
 from flocktime.stream.times import UNITS, _units, microseconds
 from flocktime.stream.windows import Session
-
-if TYPE_CHECKING:
-    from collections.abc import Sequence
-
-    from flocktime.stream.columns import Column
-    from flocktime.stream.query import Query
 
 __all__ = ["aggregates", "check", "columns", "latest_start", "quoted", "span", "to_sql"]
 

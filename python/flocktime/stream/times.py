@@ -7,23 +7,15 @@ unit where possible, so that times are compared as they are (``Numbers``).
 from __future__ import annotations
 
 import math
+from collections.abc import Callable
 from datetime import UTC, date, datetime, timedelta
 from decimal import Decimal
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import _show
-from flocktime.stream.columns import EXACT, NUMBERS, getter, is_missing, number_of_text, unlimited
-
-if TYPE_CHECKING:
-    from collections.abc import Callable
-
-    from flocktime.stream.columns import Column
-
-    #: Returns the time, the arrival and the key of a record with its timestamp, if it has one. The times are in ticks.
-    Reader = Callable[[Any, Timestamp | None], tuple[Any, Any, Any]]
-    Duration = float | timedelta
+from flocktime.stream.columns import EXACT, NUMBERS, Column, getter, is_missing, number_of_text, unlimited
 
 __all__ = [
     "AFTER_ALL",
@@ -36,6 +28,10 @@ __all__ = [
     "duration",
     "microseconds",
 ]
+
+#: Returns the time, the arrival and the key of a record with its timestamp, if it has one. The times are in ticks.
+Reader = Callable[[Any, Timestamp | None], tuple[Any, Any, Any]]
+Duration = float | timedelta
 
 #: Units of times that are numbers, and how many of them make a second.
 UNITS: Final = {"s": 1, "ms": 1_000, "us": 1_000_000, "ns": 1_000_000_000}

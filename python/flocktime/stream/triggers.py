@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 from dataclasses import dataclass
-from typing import TYPE_CHECKING
 
 from flocktime._common.arguments import integer
-from flocktime.stream.times import duration
-
-if TYPE_CHECKING:
-    from flocktime.stream.times import Duration
+from flocktime.stream.times import Duration, duration
 
 __all__ = ["Count", "Every"]
 

@@ -4,13 +4,10 @@ from __future__ import annotations
 
 from dataclasses import dataclass
 from datetime import UTC, tzinfo
-from typing import TYPE_CHECKING, Any, Final
+from typing import Any, Final
 
 from flocktime._common.errors import _show
-from flocktime.stream.times import LONGEST, duration, microseconds
-
-if TYPE_CHECKING:
-    from flocktime.stream.times import Duration
+from flocktime.stream.times import LONGEST, Duration, duration, microseconds
 
 __all__ = ["Session", "Sliding", "Tumbling"]
 
