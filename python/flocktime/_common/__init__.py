@@ -5,19 +5,18 @@ from __future__ import annotations
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from collections.abc import Iterable
-    from typing import Any, Self, TypeVar
+    from typing import Any, Self
+    from typing import final as final  # other modules import it from here
+else:
 
-    T = TypeVar("T", bound=Any)
+    def final(kind: type) -> type:
+        """``typing.final`` without the import, which also holds at run time, as for a compiled class."""
 
+        def refuse(_: object) -> None:
+            raise TypeError(f"type 'flocktime.{kind.__name__}' is not an acceptable base type")
 
-def final(kind: T) -> T:
-    """``typing.final`` without the import, which also holds at run time, as for a compiled class."""
-
-    def refuse(_: object) -> None:
-        raise TypeError(f"type 'flocktime.{kind.__name__}' is not an acceptable base type")
-
-    kind.__init_subclass__ = classmethod(refuse)
-    return kind
+        kind.__init_subclass__ = classmethod(refuse)
+        return kind
 
 
 class Single:

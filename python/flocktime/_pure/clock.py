@@ -11,6 +11,7 @@ from datetime import timedelta
 from functools import wraps
 from itertools import islice
 
+from flocktime._common import final
 from flocktime._common.arguments import (
     checked_bool,
     checked_int,
@@ -48,7 +49,7 @@ from flocktime._pure.timestamp import Timestamp
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from os import PathLike
-    from typing import Any, Literal, TypeAlias, TypeVar, final
+    from typing import Any, Literal, TypeAlias, TypeVar
 
     from flocktime._common.intervals import Reading
     from flocktime._common.stats import PageStatus
@@ -57,8 +58,6 @@ if TYPE_CHECKING:
     OnDrift: TypeAlias = Literal["reject", "adopt", "ignore", "clamp"]
     OnCollision: TypeAlias = Literal["reject", "adopt"]
     OnExpiry: TypeAlias = Literal["block", "extend", "error"]
-else:
-    from flocktime._common import final
 
 ON_DRIFT = ("reject", "adopt", "ignore", "clamp")
 ON_COLLISION = ("reject", "adopt")

@@ -7,7 +7,7 @@ import time
 from collections.abc import Callable
 from contextlib import AbstractContextManager
 
-from flocktime._common import Paused
+from flocktime._common import Paused, final
 from flocktime._common.arguments import checked_int, seconds_us
 from flocktime._common.errors import SourceError, _show
 from flocktime._pure import forks
@@ -18,11 +18,9 @@ TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from datetime import timedelta
     from os import PathLike
-    from typing import Any, final
+    from typing import Any
 
     from flocktime._common.intervals import Reading
-else:
-    from flocktime._common import final
 
 
 def _os_raw_ns() -> int:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from datetime import datetime, timedelta
 
+from flocktime._common import final
 from flocktime._common.arguments import checked_int, field, from_delta_us, to_delta_us
 from flocktime._common.errors import _epoch, _invalid
 from flocktime._common.timestamp_methods import TimestampMethods
@@ -22,10 +23,8 @@ from flocktime._pure.text import EPOCH_START, parse, parse_hex, parse_json, rend
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from typing import Any, ClassVar, NoReturn, final, overload
+    from typing import Any, ClassVar, NoReturn, overload
     from uuid import UUID
-else:
-    from flocktime._common import final
 
 _MASK64 = (1 << 64) - 1
 
