@@ -43,7 +43,7 @@ from flocktime._pure import forks, merge
 from flocktime._pure.jumps import JumpWatch
 from flocktime._pure.layout import HORIZON, MAX_BATCH, MAX_EPOCH
 from flocktime._pure.merge import EpochGate, Policies, State
-from flocktime._pure.sources import Source, bound_provider, kernel_reading, usable_us
+from flocktime._pure.sources import Source, usable_us
 from flocktime._pure.timestamp import Timestamp
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
@@ -117,7 +117,6 @@ class Clock(ClockMethods):
 
     __slots__ = (
         "__weakref__",
-        "_bound_provider",
         "_fixed_node",
         "_generation",
         "_jumps",
@@ -157,8 +156,7 @@ class Clock(ClockMethods):
             on_drift=choice("on_drift", on_drift, ON_DRIFT),
             on_collision=choice("on_collision", on_collision, ON_COLLISION),
         )
-        self._source = Source(source)
-        self._bound_provider = bound_provider(clockbound, self._source)
+        self._source = Source(source, clockbound)
         self._state = State(field("epoch", epoch, MAX_EPOCH), 0, 0)
         if last is not None:
             self._state = max(self._state, _start(last))
@@ -376,7 +374,7 @@ class Clock(ClockMethods):
 
     def _bounded_reading(self) -> Reading:
         """The time with its error bound."""
-        return self._source.bounded_reading(self._bound_provider)
+        return self._source.bounded_reading()
 
     def _is_moved_by_hand(self) -> bool:
         """Whether time passes only when a test says so."""
@@ -384,7 +382,7 @@ class Clock(ClockMethods):
 
     def _is_refused(self) -> bool:
         """Whether there is no error bound because this process may not ask the kernel."""
-        if self._bound_provider is not kernel_reading or not self._source.is_os_clock:
+        if not self._source.asks_kernel:
             return False
         from flocktime._pure.kernel_clock import is_refused
 

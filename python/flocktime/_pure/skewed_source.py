@@ -61,8 +61,8 @@ class SkewedSource(OwnSource):
         if not self._base.rereadable:
             raise TypeError("source must be None, a ManualSource or a SkewedSource")
         self._start_wall_ns, self._start_raw_ns = self._base.wall_ns(), self._base.raw_ns()
-        self._state = _State()
-        super().__init__()  # the lock is for writers; readers take the whole state at once
+        self._state = _State()  # the lock is for writers; readers take the whole state at once
+        super().__init__(moved_by_hand=self._base.moved_by_hand)
 
     def __call__(self) -> int:
         state = self._state
@@ -127,13 +127,6 @@ class SkewedSource(OwnSource):
     def frozen(self) -> bool:
         """Whether the oscillator stands still."""
         return self._state.held_ns is not None
-
-    def _raw_ns(self) -> int:
-        return self.raw_ns()
-
-    @property
-    def _moved_by_hand(self) -> bool:
-        return self._base.moved_by_hand
 
     def _running_wall_ns(self, state: _State) -> int:
         base = self._base.wall_ns()

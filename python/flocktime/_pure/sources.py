@@ -9,6 +9,7 @@ from contextlib import AbstractContextManager
 
 from flocktime._common import Paused, final
 from flocktime._common.arguments import checked_int, seconds_us
+from flocktime._common.clockbound import ClockBound
 from flocktime._common.errors import SourceError, _show
 from flocktime._pure import forks
 from flocktime._pure.arithmetic import MAX_I64, saturated_i64, saturated_u64
@@ -35,9 +36,10 @@ if not hasattr(time, "CLOCK_MONOTONIC_RAW"):
 class OwnSource:
     """A source of this package. A clock may ask it for more than its reading."""
 
-    __slots__ = ("__weakref__", "_error", "_lock")
+    __slots__ = ("__weakref__", "_error", "_lock", "_moved_by_hand")
 
-    def __init__(self) -> None:
+    def __init__(self, *, moved_by_hand: bool) -> None:
+        self._moved_by_hand = moved_by_hand
         self._lock = threading.RLock()
         self._error: int | None = None  # the error bound, in nanoseconds
         forks.remember(self)
@@ -68,28 +70,24 @@ class OwnSource:
         with self._lock:
             return own_reading(self(), self._error)
 
-    def _raw_ns(self) -> int:
-        """Nanoseconds of the oscillator. They may go back in a source that simulates a broken one."""
-        return self.monotonic_ns()
-
-    @property
-    def _moved_by_hand(self) -> bool:
-        """Whether time passes only when a test says so. Waits then poll."""
-        return False
-
 
 class Source:
-    """Any source as a clock uses it."""
+    """Any source as a clock uses it. ``clockbound`` is the file of a daemon whose error bound replaces that of the kernel."""
 
-    __slots__ = ("_call", "_own", "monotonic_ns", "raw_ns", "rereadable")
+    __slots__ = ("_call", "_daemon", "_own", "asks_kernel", "monotonic_ns", "moved_by_hand", "raw_ns", "rereadable")
 
-    def __init__(self, source: Callable[[], int] | None) -> None:
+    def __init__(self, source: Callable[[], int] | None, clockbound: str | PathLike[str] | None = None) -> None:
         if source is not None and not callable(source):
             raise TypeError(f"source must be callable, not {type(source).__name__}")
         self._call: Callable[[], Any] = time.time_ns if source is None else source
         self._own = own = source if isinstance(source, OwnSource) else None
+        self._daemon = None if clockbound is None else ClockBound(clockbound, is_on_os_clock=source is None)
+        self.asks_kernel = source is None and clockbound is None
         self.monotonic_ns: Callable[[], int] = time.monotonic_ns if own is None else own.monotonic_ns
-        self.raw_ns: Callable[[], int] = _os_raw_ns if own is None else own._raw_ns
+        # The oscillator. That of a ``ManualSource`` is its monotonic time.
+        self.raw_ns: Callable[[], int] = _os_raw_ns if own is None else getattr(own, "raw_ns", own.monotonic_ns)
+        # Time passes only when a test says so. Waits then poll.
+        self.moved_by_hand = own is not None and own._moved_by_hand
         # A user's callable is called once for each timestamp and never else, because a scripted source counts its calls.
         self.rereadable = source is None or own is not None
 
@@ -99,42 +97,22 @@ class Source:
             raise SourceError(f"a time source must return int nanoseconds, got {_show(reading)}")
         return saturated_i64(reading)  # a timestamp cannot hold what lies beyond
 
-    def bounded_reading(self, system: Callable[[], Reading]) -> Reading:
-        """A reading with its error bound. ``system`` returns that of the OS clock."""
+    def bounded_reading(self) -> Reading:
+        """A reading with its error bound."""
         if self._own is not None:
             return self._own._bounded_reading()
-        if self.rereadable:
-            return system()
+        if self._daemon is not None:
+            return self._daemon.bounded_reading()
+        if self.asks_kernel:
+            from flocktime._pure.kernel_clock import kernel_clock  # needs ctypes, which takes long to import
+
+            return kernel_clock() or (time.time_ns(), None)
         wall_ns = self.wall_ns()
         ask = getattr(self._call, "error_ns", None)
         error_ns = None if ask is None else ask()
         if error_ns is not None and (type(error_ns) is not int or error_ns < 0):
             raise SourceError(f"error_ns of a time source must return int nanoseconds or None, got {_show(error_ns)}")
         return own_reading(wall_ns, error_ns)
-
-    @property
-    def is_os_clock(self) -> bool:
-        return self.rereadable and self._own is None
-
-    @property
-    def moved_by_hand(self) -> bool:
-        """Whether time passes only when a test says so."""
-        return self._own is not None and self._own._moved_by_hand
-
-
-def bound_provider(clockbound: str | PathLike[str] | None, source: Source) -> Callable[[], Reading]:
-    """The function that returns the OS clock with its error bound: that of a ClockBound daemon, or the kernel's."""
-    if clockbound is None:
-        return kernel_reading
-    from flocktime._common.clockbound import ClockBound
-
-    return ClockBound(clockbound, source.is_os_clock).bounded_reading
-
-
-def kernel_reading() -> Reading:
-    from flocktime._pure.kernel_clock import kernel_clock  # needs ctypes, which takes long to import
-
-    return kernel_clock() or (time.time_ns(), None)
 
 
 def own_reading(wall_ns: int, error_ns: int | None) -> Reading:
@@ -170,7 +148,7 @@ class ManualSource(OwnSource):
     __module__ = "flocktime"
 
     def __init__(self, start_us: int = 0) -> None:
-        super().__init__()
+        super().__init__(moved_by_hand=True)
         self._wall = _bounded("start_us", start_us) * 1000
         self._monotonic = 0
         self._held: int | None = None  # the reading of a paused source, in nanoseconds
@@ -237,10 +215,6 @@ class ManualSource(OwnSource):
         """Let readings show the time that has passed during the pause."""
         with self._lock:
             self._held = None
-
-    @property
-    def _moved_by_hand(self) -> bool:
-        return True
 
     def __repr__(self) -> str:
         paused = "" if self._held is None else ", paused"
