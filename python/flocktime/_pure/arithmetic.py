@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-from math import isnan
-
 MAX_I64 = (1 << 63) - 1
 MIN_I64 = -(1 << 63)
 MAX_U64 = (1 << 64) - 1
@@ -22,10 +20,3 @@ def saturated_u64(number: int) -> int:
 def wrapped_i64(number: int) -> int:
     """The lowest 64 bits as a number with a sign."""
     return ((number - MIN_I64) & MAX_U64) + MIN_I64
-
-
-def to_i64(number: float) -> int:
-    """The integer part, or the nearest number that fits 64 bits with a sign. NaN becomes zero."""
-    if isnan(number):
-        return 0
-    return MIN_I64 if number < MIN_I64 else MAX_I64 if number >= MAX_I64 else int(number)

@@ -7,7 +7,7 @@ from collections import namedtuple
 from flocktime._common import final
 from flocktime._common.arguments import number, seconds_us
 from flocktime._common.errors import _show
-from flocktime._pure.arithmetic import saturated_i64, saturated_u64, to_i64, wrapped_i64
+from flocktime._pure.arithmetic import saturated_i64, saturated_u64, wrapped_i64
 from flocktime._pure.sources import ManualSource, OwnSource, Source
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
@@ -130,12 +130,12 @@ class SkewedSource(OwnSource):
 
     def _running_wall_ns(self, state: _State) -> int:
         base = self._base.wall_ns()
-        drift = to_i64(float(saturated_i64(base - self._start_wall_ns)) * self._ppm * 1e-6)
+        drift = saturated_i64(int(saturated_i64(base - self._start_wall_ns) * self._ppm * 1e-6))
         return saturated_i64(saturated_i64(saturated_i64(base + self._offset_ns) + drift) + state.wall_shift_ns)
 
     def _running_raw_ns(self, state: _State) -> int:
         base = self._base.raw_ns()
-        drift = to_i64(float(wrapped_i64(base - self._start_raw_ns)) * self._ppm * 1e-6)
+        drift = saturated_i64(int(wrapped_i64(base - self._start_raw_ns) * self._ppm * 1e-6))
         return saturated_u64(saturated_u64(base + drift) + state.raw_shift_ns)
 
     def __repr__(self) -> str:
