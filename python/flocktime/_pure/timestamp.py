@@ -8,7 +8,6 @@ from flocktime._common import final
 from flocktime._common.arguments import checked_int, field, from_delta_us, to_delta_us
 from flocktime._common.errors import _epoch, _invalid
 from flocktime._common.timestamp_methods import TimestampMethods
-from flocktime._pure import uuid7
 from flocktime._pure.layout import (
     EPOCH_SHIFT,
     LOGICAL_SHIFT,
@@ -197,9 +196,16 @@ class Timestamp(TimestampMethods):
         Raises:
             InvalidTimestamp: the epoch is above 15, and a UUID has no room for it.
         """
-        if self.epoch > uuid7.MAX_EPOCH:
+        from uuid import UUID  # takes longer to import than this package
+
+        if self.epoch > 15:
             raise _invalid("uuid", "epochs above 15 do not fit a UUID", None, self.epoch)
-        return uuid7.pack(self.epoch, self.physical_us, self.logical, self.node)
+        # RFC 9562, section 5.7:
+        # unix_ts_ms 48 | 0111 | microseconds 10, logical 2 (high) | 10 | logical 10 (low), node 48, epoch 4
+        milliseconds, microseconds = divmod(self.physical_us, 1000)
+        high = milliseconds << 16 | 7 << 12 | microseconds << 2 | self.logical >> 10
+        low = 2 << 62 | (self.logical & 0x3FF) << 52 | self.node << 4 | self.epoch
+        return UUID(int=high << 64 | low)
 
     @classmethod
     def from_uuid(cls, value: UUID, *, max_epoch: int = 0) -> Timestamp:
@@ -216,8 +222,28 @@ class Timestamp(TimestampMethods):
             InvalidTimestamp: the UUID has another version or variant or a higher epoch, or does not come from a timestamp.
             TypeError: the argument is not a ``uuid.UUID``.
         """
-        epoch, physical_us, logical, node = uuid7.unpack(value, max_epoch)
-        return cls(physical_us, logical, node=node, epoch=epoch)
+        from uuid import UUID
+
+        if not isinstance(value, UUID):
+            raise TypeError(f"value must be a UUID, not {type(value).__name__}")
+        max_epoch = field("max_epoch", max_epoch, MAX_EPOCH)
+        high, low = value.int >> 64, value.int & _MASK64
+        if high >> 12 & 0xF != 7:
+            raise _invalid("uuid", "must be of version 7", None, str(value))
+        if low >> 62 != 2:
+            raise _invalid("uuid", "must be of the RFC 9562 variant", None, str(value))
+        microseconds = high >> 2 & 0x3FF
+        if microseconds > 999:
+            raise _invalid("uuid", "microseconds must be from 0 to 999", None, str(value))
+        physical_us = (high >> 16) * 1000 + microseconds
+        if physical_us > MAX_PHYSICAL:
+            raise _invalid("uuid", f"physical_us must be from 0 to {MAX_PHYSICAL}", None, str(value))
+        epoch = low & 0xF
+        if epoch > max_epoch:
+            reason = f"epoch {epoch} is above max_epoch={max_epoch}, so another program may have made it"
+            raise _invalid("uuid", reason, None, str(value))
+        logical = (high & 3) << 10 | low >> 52 & 0x3FF
+        return cls(physical_us, logical, node=low >> 4 & MAX_NODE, epoch=epoch)
 
     __bytes__ = to_bytes
     __str__ = to_str
