@@ -144,11 +144,6 @@ def to_delta_us(delta: timedelta) -> int:
     return delta // _MICROSECOND
 
 
-def from_delta_us(microseconds: int) -> timedelta:
-    """The ``timedelta`` of a number of microseconds."""
-    return timedelta(microseconds=microseconds)
-
-
 def seconds_us(name: str, value: Any, negative: bool = False) -> int:
     """Microseconds of a number of seconds or a ``timedelta``, at most 100 years in either direction."""
     if isinstance(value, timedelta):

@@ -7,16 +7,16 @@ and the sleep differ very little by then, so that three readings are enough.
 from __future__ import annotations
 
 import time
+from datetime import timedelta
 
 from flocktime._common import Single
-from flocktime._common.arguments import from_delta_us, seconds_us
+from flocktime._common.arguments import seconds_us
 from flocktime._common.errors import _epoch, _no_timestamp
 from flocktime._common.intervals import Interval, _timed_out, _unknown
 from flocktime._common.steady import monotonic_ns
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from datetime import timedelta
     from typing import NoReturn
 
     from flocktime._backend import Timestamp
@@ -123,7 +123,7 @@ class ClockMethods(Single):
                 while left_ns:
                     rest_ns = left_ns if ends_ns is None else ends_ns - monotonic_ns()
                     if rest_ns <= 0:
-                        raise _timed_out(ts, from_delta_us(-(-left_ns // 1000)))
+                        raise _timed_out(ts, timedelta(microseconds=-(-left_ns // 1000)))
                     near_ns = left_ns - EARLY_NS if left_ns > EARLY_NS else max(left_ns - WAKING_NS, LEAST_NS)
                     time.sleep(min(near_ns, longest_ns, rest_ns) / 1e9)
                     reading, left_ns = self._time_left(ts)

@@ -18,7 +18,6 @@ from flocktime._common.arguments import (
     checked_str,
     choice,
     field,
-    from_delta_us,
     node_id,
     reason_text,
     seconds_us,
@@ -307,7 +306,7 @@ class Clock(ClockMethods):
         Returns:
             A ``timedelta``, negative if the timestamp is behind.
         """
-        return from_delta_us(_timestamp(ts).physical_us - usable_us(self._source.wall_ns())[0])
+        return timedelta(microseconds=_timestamp(ts).physical_us - usable_us(self._source.wall_ns())[0])
 
     def _receive(self, remotes: list[Timestamp], on_drift: str | None, trusted: bool) -> Timestamp:
         policies = self._policies
@@ -363,7 +362,7 @@ class Clock(ClockMethods):
         if len(self._refused_nodes) == MAX_REFUSED_NODES:
             del self._refused_nodes[next(iter(self._refused_nodes))]
         self._refused_nodes[node] = now_ns
-        set_back = from_delta_us(self._jumps.set_back_us(now_ns - REFUSED_NS))
+        set_back = timedelta(microseconds=self._jumps.set_back_us(now_ns - REFUSED_NS))
         return _drift(refusal.remote, refusal.offset, refusal.limit, len(self._recently_refused(now_ns)), set_back)
 
     def _recently_refused(self, now_ns: int) -> tuple[int, ...]:
@@ -492,13 +491,13 @@ class Clock(ClockMethods):
     @property
     def ahead_by(self) -> timedelta:
         """How far this clock's timestamps are ahead of its source; zero if they are not."""
-        return from_delta_us(max(0, self._state.physical - usable_us(self._source.wall_ns())[0]))
+        return timedelta(microseconds=max(0, self._state.physical - usable_us(self._source.wall_ns())[0]))
 
     @property
     def max_drift(self) -> timedelta | None:
         """The drift limit, or ``None``. That of a flock may be lower than the one given to the clock."""
         limit_us = self._policies.max_drift_us
-        return None if limit_us is None else from_delta_us(limit_us)
+        return None if limit_us is None else timedelta(microseconds=limit_us)
 
     @property
     def page(self) -> PageStatus | None:

@@ -8,8 +8,8 @@ tick" equals the four cases of their receive rule.
 from __future__ import annotations
 
 from collections import namedtuple
+from datetime import timedelta
 
-from flocktime._common.arguments import from_delta_us
 from flocktime._common.errors import _collision, _drift, _epoch
 from flocktime._pure.layout import HORIZON, LOGICAL_BITS, MAX_LOGICAL, MAX_PHYSICAL
 from flocktime._pure.timestamp import Timestamp
@@ -82,10 +82,10 @@ def adopt(
     lead = theirs.physical - reference
     if theirs.physical > HORIZON:
         limit = min(allowed, HORIZON - reference)
-        raise _drift(remote, from_delta_us(lead), from_delta_us(limit))
+        raise _drift(remote, timedelta(microseconds=lead), timedelta(microseconds=limit))
     if lead > allowed:
         if policies.on_drift == "reject":
-            raise _drift(remote, from_delta_us(lead), from_delta_us(allowed))
+            raise _drift(remote, timedelta(microseconds=lead), timedelta(microseconds=allowed))
         if policies.on_drift == "ignore":
             return state, "ignored"
         if policies.on_drift == "clamp":

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import datetime, timedelta
 
 from flocktime._common import final
-from flocktime._common.arguments import checked_int, field, from_delta_us, to_delta_us
+from flocktime._common.arguments import checked_int, field, to_delta_us
 from flocktime._common.errors import _epoch, _invalid
 from flocktime._common.timestamp_methods import TimestampMethods
 from flocktime._pure.layout import (
@@ -293,7 +293,7 @@ class Timestamp(TimestampMethods):
         if isinstance(other, Timestamp):
             if self.epoch != other.epoch:
                 raise _epoch("subtraction", self.epoch, other.epoch)
-            return from_delta_us(self.physical_us - other.physical_us)
+            return timedelta(microseconds=self.physical_us - other.physical_us)
         if isinstance(other, timedelta):
             return self._moved(-to_delta_us(other))
         return NotImplemented
