@@ -157,8 +157,4 @@ def _forked_iteration() -> ForkedBuffer:
     return ForkedBuffer("this iteration began before a fork. The buffer is new and empty in the child.")
 
 
-def _forked_wait() -> ForkedBuffer:
-    return ForkedBuffer("this wait began before a fork. The buffer is new and empty in the child.")
-
-
 export_from("flocktime.events", __all__, globals())

@@ -11,8 +11,8 @@ from datetime import timedelta
 
 from flocktime._common import Single
 from flocktime._common.arguments import seconds_us
-from flocktime._common.errors import _epoch, _no_timestamp
-from flocktime._common.intervals import Interval, _timed_out, _unknown
+from flocktime._common.errors import _epoch, _no_timestamp, _span
+from flocktime._common.intervals import KERNEL_REFUSES, Interval, TimeUnknown, WaitTimeout
 from flocktime._common.steady import monotonic_ns
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
@@ -123,7 +123,9 @@ class ClockMethods(Single):
                 while left_ns:
                     rest_ns = left_ns if ends_ns is None else ends_ns - monotonic_ns()
                     if rest_ns <= 0:
-                        raise _timed_out(ts, timedelta(microseconds=-(-left_ns // 1000)))
+                        left = timedelta(microseconds=-(-left_ns // 1000))
+                        message = f"{ts} has not certainly passed within the timeout; {_span(left)} are left"
+                        raise WaitTimeout(message, timestamp=ts, left=left)
                     near_ns = left_ns - EARLY_NS if left_ns > EARLY_NS else max(left_ns - WAKING_NS, LEAST_NS)
                     time.sleep(min(near_ns, longest_ns, rest_ns) / 1e9)
                     reading, left_ns = self._time_left(ts)
@@ -176,7 +178,8 @@ class ClockMethods(Single):
         reading = self._reading_for(ts)
         left_ns = _left_ns(reading, ts)
         if left_ns is None:
-            raise _unknown(ts, self._is_refused())
+            why = f": {KERNEL_REFUSES}." if self._is_refused() else ". docs/clock.md#error-bounds says how to get one."
+            raise TimeUnknown(f"cannot wait for {ts}: no error bound is known for this clock{why}", timestamp=ts)
         return reading, left_ns
 
     def _interval(self, reading: Reading, epoch: int) -> Interval:

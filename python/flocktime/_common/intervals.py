@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 from flocktime._common import export_from
-from flocktime._common.errors import ClockError, _span
+from flocktime._common.errors import ClockError
 from flocktime._common.stats import _Snapshot
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
@@ -19,6 +19,12 @@ if TYPE_CHECKING:
     Reading = tuple[int, ErrorBound | None]
 
 __all__ = ["Interval", "TimeUnknown", "WaitTimeout"]
+
+#: Why the kernel does not tell the error bound of the OS clock to some services of systemd.
+KERNEL_REFUSES = (
+    "this process may not call adjtimex, which tells the error of the OS clock. "
+    "In a unit of systemd, allow adjtimex and clock_adjtime in SystemCallFilter=, and remove ProtectClock=yes"
+)
 
 
 class Interval(_Snapshot):
@@ -76,27 +82,6 @@ class WaitTimeout(ClockError, TimeoutError):
 def grown(error_ns: int, age_ns: int, drift_ppb: int) -> int:
     """An error bound after ``age_ns`` nanoseconds, for an oscillator with this rate error in billionths. It fits 64 bits."""
     return min(error_ns - -(age_ns * drift_ppb) // 1_000_000_000, (1 << 64) - 1)
-
-
-# Builders for the backends, as in ``errors``.
-
-
-#: Why the kernel does not tell the error bound of the OS clock to some services of systemd.
-KERNEL_REFUSES = (
-    "this process may not call adjtimex, which tells the error of the OS clock. "
-    "In a unit of systemd, allow adjtimex and clock_adjtime in SystemCallFilter=, and remove ProtectClock=yes"
-)
-
-
-def _unknown(timestamp: Any, is_refused: bool = False) -> TimeUnknown:
-    reason = f": {KERNEL_REFUSES}." if is_refused else ". docs/clock.md#error-bounds says how to get one."
-    message = f"cannot wait for {timestamp}: no error bound is known for this clock{reason}"
-    return TimeUnknown(message, timestamp=timestamp)
-
-
-def _timed_out(timestamp: Any, left: timedelta) -> WaitTimeout:
-    message = f"{timestamp} has not certainly passed within the timeout; {_span(left)} are left"
-    return WaitTimeout(message, timestamp=timestamp, left=left)
 
 
 export_from("flocktime", __all__, globals())

@@ -18,7 +18,7 @@ from functools import partial
 from queue import Empty, SimpleQueue
 from typing import TYPE_CHECKING, Literal, TypeVar
 
-from flocktime._common.buffer_errors import _forked_wait
+from flocktime._common.buffer_errors import ForkedBuffer
 from flocktime._common.steady import monotonic
 
 if TYPE_CHECKING:
@@ -90,7 +90,7 @@ def wait(
                 buffer._watch(what, 1, wake)
                 _asleep.add(waker)
                 if buffer._generation() != generation:
-                    raise _forked_wait()
+                    raise ForkedBuffer("this wait began before a fork. The buffer is new and empty in the child.")
                 left = deadline.left()
                 if (done := attempt()) is not None or left == 0:
                     woken = not buffer._unwatch(what, wake)
