@@ -20,7 +20,7 @@ else:
 
 
 class Single:
-    """An object whose copies are the object itself."""
+    """An object whose copies are the object itself, so that a copy of settings refers to the same clock or flock."""
 
     __slots__ = ()
 

@@ -9,6 +9,7 @@ from datetime import timedelta
 from typing import Any, Literal, Self
 
 from flocktime._backend import Clock, FlockMember, SkewedSource, Timestamp, require_compiled_backend
+from flocktime._common import Single
 from flocktime._common.arguments import checked_str, header_text, integer, seconds
 from flocktime._common.errors import FlockError, file_path
 from flocktime.flock.arguments import anchor_ns, check_no_url, identity, peer_names, text, with_known_names
@@ -26,7 +27,7 @@ Keys = str | tuple[str, ...] | list[str]
 _NO_SOCKET = "peers cannot be given without listen: there is no socket to send requests from"
 
 
-class Flock:
+class Flock(Single):
     """This process as a member of a flock: a group of processes that synchronise their clocks.
 
     ``flock.clock`` is a ``Clock`` that follows the flock. A background thread, which needs no interpreter lock, asks
@@ -368,14 +369,6 @@ class Flock:
     def __repr__(self) -> str:
         return f"<flocktime.Flock name={self._name!r} listen={self.address!r} state={self.state!r}>"
 
-    # A copy of settings refers to the same member.
-
-    def __copy__(self) -> Self:
-        return self
-
-    def __deepcopy__(self, memo: object) -> Self:
-        return self
-
     def __reduce__(self) -> Any:
         raise TypeError("cannot pickle 'flocktime.Flock' object: create a Flock in the other process")
 
@@ -385,10 +378,8 @@ def _is_confirmed(status: FlockStatus) -> bool:
     if status.state == "monitoring":
         is_close = abs(status.offset_us or 0.0) <= status.max_drift_us
         return status.quorum and is_close and not status.suspects_itself
-    return status.quorum and status.state in (
-        "synchronised",
-        "degraded",
-    )  # in other states timestamps follow the OS clock
+    # In other states, timestamps follow the OS clock.
+    return status.quorum and status.state in ("synchronised", "degraded")
 
 
 def _ascii(header: str | bytes) -> str:

@@ -126,7 +126,7 @@ class StateCallbacks:
             for serial, state, wrong in entries:
                 yield StateChange(serial, state, tuple(Suspect(*each) for each in wrong))
             is_running = self._member.running
-            entries = _wait(self._member, serial, _CHANGE_TIMEOUT_S)
+            entries = _wait(self._member, serial)
         yield StateChange(serial + 1, self._member.report()["status"], ())
 
 
@@ -139,13 +139,12 @@ def _call(callback: Callable[[StateChange], object], changes: Iterable[StateChan
             threading.excepthook(threading.ExceptHookArgs((type(error), error, error.__traceback__, thread)))
 
 
-def _wait(member: FlockMember, serial: int, timeout_s: float) -> list[_Entry]:
+def _wait(member: FlockMember, serial: int) -> list[_Entry]:
     """``FlockMember.wait``, during which greenlets run."""
     if (sleep := greenlet_sleep()) is None:
-        return member.wait(serial, timeout_s)
-    deadline = Deadline(timeout_s)
-    while not (found := member.wait(serial, 0.0)) and member.running and (left_s := deadline.left()):
-        sleep(min(left_s, _POLL_S))
+        return member.wait(serial, _CHANGE_TIMEOUT_S)
+    while not (found := member.wait(serial, 0.0)) and member.running:
+        sleep(_POLL_S)
     return found
 
 
