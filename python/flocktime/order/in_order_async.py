@@ -44,18 +44,15 @@ class Reading:
                 inbox.add(item)
                 _wake(self.consumers)
                 while len(inbox.arrivals) >= inbox.room:
-                    await self._sleep(self.readers)
+                    waker = self.loop.create_future()
+                    self.readers.add(waker)
+                    await waker
         except BaseException as error:
             if self.feeds.closed or isinstance(error, KeyboardInterrupt | SystemExit):
                 raise
             inbox.fail(error)
         inbox.ended = True
         _wake(self.consumers)
-
-    async def _sleep(self, sleeping: set[Waker]) -> None:
-        waker = self.loop.create_future()
-        sleeping.add(waker)
-        await waker
 
     async def release(self) -> bool:
         """Wait until events are released. False: there are no more."""

@@ -109,11 +109,8 @@ class Sessions(Panes):
         else:
             state = session.state
             if other is not None:
-                state, end, next_pane = (
-                    self.folding.merge(state, other.state),
-                    other.end,
-                    max(session.index, other.index),
-                )
+                state = self.folding.merge(state, other.state)
+                end, next_pane = other.end, max(session.index, other.index)
             state = self.folding.add(state, record, time)
             if end > session.end:
                 if session.closed:  # it may be open again
