@@ -4,7 +4,6 @@ from __future__ import annotations
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from collections.abc import Iterable
     from typing import Any, Self
     from typing import final as final  # other modules import it from here
 else:
@@ -58,7 +57,8 @@ def complete(core: Any) -> None:
                 setattr(kind, name, member)
 
 
-def export_from(home: str, names: Iterable[str], module: dict[str, Any]) -> None:
-    """Set the module of classes to the one that users import them from, for tracebacks and pickles."""
-    for name in names:
-        module[name].__module__ = home
+def export_from(home: str, module: dict[str, Any]) -> None:
+    """Let tracebacks and pickles name ``home`` for the public classes of a module. ``module`` is its ``globals()``."""
+    for name, value in module.items():
+        if isinstance(value, type) and value.__module__ == module["__name__"] and not name.startswith("_"):
+            value.__module__ = home

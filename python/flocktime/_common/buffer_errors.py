@@ -10,17 +10,6 @@ if TYPE_CHECKING:
 
     from flocktime._backend import Timestamp
 
-__all__ = [
-    "BufferClosed",
-    "BufferEmpty",
-    "BufferFull",
-    "ClockWentBack",
-    "EventBufferError",
-    "ForkedBuffer",
-    "LateEvent",
-    "MixedTimestamps",
-]
-
 
 class EventBufferError(Exception):
     """Base of all errors of event buffers.
@@ -157,4 +146,4 @@ def _forked_iteration() -> ForkedBuffer:
     return ForkedBuffer("this iteration began before a fork. The buffer is new and empty in the child.")
 
 
-export_from("flocktime.events", __all__, globals())
+export_from("flocktime.events", globals())

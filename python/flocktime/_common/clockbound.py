@@ -11,7 +11,6 @@ from __future__ import annotations
 import os
 import time
 
-from flocktime._common import export_from
 from flocktime._common.errors import _FileError, file_path
 from flocktime._common.intervals import grown
 from flocktime._common.steady import monotonic_ns
@@ -147,4 +146,4 @@ def _clockbound(path: str | os.PathLike[str], why: str, number: int = 0) -> Cloc
     return ClockBoundError(f"cannot use the ClockBound file {path}: {complaint}", path=path, reason=why, errno=errno)
 
 
-export_from("flocktime", ("ClockBoundError",), globals())
+ClockBoundError.__module__ = "flocktime"

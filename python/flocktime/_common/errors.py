@@ -17,22 +17,6 @@ if TYPE_CHECKING:
 
     from flocktime._backend import Timestamp
 
-__all__ = [
-    "ClockError",
-    "CompiledBackendRequired",
-    "DriftError",
-    "EpochError",
-    "FlockError",
-    "ForkedClock",
-    "HeaderError",
-    "InvalidKey",
-    "InvalidTimestamp",
-    "NodeCollision",
-    "NotReady",
-    "SourceError",
-    "TimestampRefused",
-]
-
 
 class ClockError(Exception):
     """Base of all errors of clocks, timestamps and flocks. The clock is as it was before the call."""
@@ -257,7 +241,7 @@ def file_path(name: str, value: Any) -> str:
 
 
 def _span(time: timedelta) -> str:
-    """A duration for people: exact below a day, else rounded."""
+    """A duration for people: exact below two days, else rounded."""
     days = time.total_seconds() / 86_400
     if days >= 730:
         return f"{days / 365.25:.1f} years"
@@ -371,4 +355,4 @@ def _header(reason: str, length: int | None = None) -> HeaderError:
     return HeaderError(f"header refused: {_HEADER_REASONS.get(reason, reason)}", reason=reason)
 
 
-export_from("flocktime", __all__, globals())
+export_from("flocktime", globals())

@@ -18,8 +18,6 @@ if TYPE_CHECKING:
     #: Nanoseconds since 1970, and their error bound; ``None``: unknown.
     Reading = tuple[int, ErrorBound | None]
 
-__all__ = ["Interval", "TimeUnknown", "WaitTimeout"]
-
 #: Why the kernel does not tell the error bound of the OS clock to some services of systemd.
 KERNEL_REFUSES = (
     "this process may not call adjtimex, which tells the error of the OS clock. "
@@ -84,4 +82,4 @@ def grown(error_ns: int, age_ns: int, drift_ppb: int) -> int:
     return min(error_ns - -(age_ns * drift_ppb) // 1_000_000_000, (1 << 64) - 1)
 
 
-export_from("flocktime", __all__, globals())
+export_from("flocktime", globals())

@@ -12,8 +12,6 @@ TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from flocktime._backend import Timestamp
 
-__all__ = ["LeaseExpired", "PageError"]
-
 
 class PageError(_FileError):
     """A host page cannot be used. It was not changed. An ``OSError`` with ``errno`` and ``filename``, if they are known.
@@ -80,4 +78,4 @@ def _shared(path: str, node: int) -> PageError:
     return PageError(message, path=path, reason="shared")
 
 
-export_from("flocktime", __all__, globals())
+export_from("flocktime", globals())

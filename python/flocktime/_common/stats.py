@@ -11,8 +11,6 @@ if TYPE_CHECKING:
 
     from flocktime._backend import Timestamp
 
-__all__ = ["BufferStats", "ClockStats", "PageStatus"]
-
 
 class _Snapshot:
     """Values by name. The annotations of a subclass are the names."""
@@ -168,5 +166,5 @@ class PageStatus(_Snapshot):
     error_bound: timedelta | None
 
 
-export_from("flocktime", ("ClockStats", "PageStatus"), globals())
-export_from("flocktime.events", ("BufferStats",), globals())
+export_from("flocktime", globals())
+BufferStats.__module__ = "flocktime.events"
