@@ -19,13 +19,7 @@ from flocktime._common.interrupts import raise_interrupt
 from flocktime._common.steady import monotonic
 from flocktime.events.waiting import Deadline, take
 from flocktime.order.poll import PATIENCE_S, Poll
-from flocktime.order.version_vector import (
-    VersionVector,
-    check_name,
-    check_position,
-    covers,
-    log_of,
-)
+from flocktime.order.version_vector import VersionVector, check_name, check_position, covers, log_of
 
 __all__ = ["BufferProgress", "NotApplied", "Progress"]
 

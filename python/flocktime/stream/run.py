@@ -16,15 +16,7 @@ from flocktime.stream.folds import Folding
 from flocktime.stream.outcomes import Aside, Pane, Report
 from flocktime.stream.sessions import Sessions
 from flocktime.stream.sources import is_buffer, panes, panes_async
-from flocktime.stream.times import (
-    AFTER_ALL,
-    BEFORE_ALL,
-    UNITS,
-    Microseconds,
-    Numbers,
-    WrongTime,
-    microseconds,
-)
+from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, UNITS, Microseconds, Numbers, WrongTime, microseconds
 from flocktime.stream.triggers import Every
 from flocktime.stream.windows import Session, Sliding
 
