@@ -93,11 +93,8 @@ def _wall_times(
         if by_host and all(time is None or time.problem or time.missing == missing for time in written):
             recording.notes.append(f"the times have no {missing}, so they are shown in the year 2000")
     known = [us for us in times if us is not None]
-    if (
-        all(time is None or time.readings[1:] for time in written)
-        and known
-        and max(known) - min(known) > 86_400_000_000
-    ):
+    is_ambiguous = all(time is None or time.readings[1:] for time in written)
+    if is_ambiguous and known and max(known) - min(known) > 86_400_000_000:
         order = next(order for time in written if time for order, us in time.readings if us == time.us)
         recording.notes.append(f"the order of day, month and year is not evident: read with the {order}")
     recording.notes += impossible.notes()
@@ -155,55 +152,42 @@ def _edges(entries: Sequence[Entry], histories: Histories) -> list[Edge]:
     Raises:
         LogError: an entry shrinks or names a missing event, or a clock lacks what its causes knew.
     """
-    learned = _all_learned(entries, histories)  # complete before clocks are packed: only existing counts fit
+    steps = [step for positions in histories.values() for step in zip([None, *positions], positions, strict=False)]
+    # All entries are checked before clocks are packed, because only the counts of existing events fit.
+    learned = [
+        _learned(entries[position], {} if previous is None else entries[previous].clock, histories)
+        for previous, position in steps
+    ]
     packed = PackedClocks([entry.clock for entry in entries], {host: len(own) for host, own in histories.items()})
     edges: list[Edge] = []
-    for positions in histories.values():
-        for own, position in enumerate(positions, 1):
-            if own > 1:
-                edges.append(Edge(positions[own - 2], position, EdgeKind.NEXT))
-            causes = learned[position]
-            unmerged, senders = packed.compare(position, causes)
-            if unmerged is not None:
-                raise _not_merged(entries[position], unmerged, entries[causes[unmerged]])
-            for name, cause in causes.items():
-                edges.append(Edge(cause, position, EdgeKind.CLOCK, is_message=name in senders))
+    for (previous, position), causes in zip(steps, learned, strict=True):
+        if previous is not None:
+            edges.append(Edge(previous, position, EdgeKind.NEXT))
+        unmerged, senders = packed.compare(position, causes)
+        if unmerged is not None:
+            raise _not_merged(entries[position], unmerged, entries[causes[unmerged]])
+        for name, cause in causes.items():
+            edges.append(Edge(cause, position, EdgeKind.CLOCK, is_message=name in senders))
     return edges
 
 
-def _all_learned(entries: Sequence[Entry], histories: Histories) -> list[dict[str, int]]:
-    """For each event, the latest events of other hosts that became known with it."""
-    causes: list[dict[str, int]] = [{}] * len(entries)
-    for positions in histories.values():
-        known: dict[str, int] = {}
-        for own, position in enumerate(positions, 1):
-            entry = entries[position]
-            learned = _learned(entry, known, own)
-            causes[position] = {name: _event(entry, name, count, histories) for name, count in learned.items()}
-            known = entry.clock
-    return causes
-
-
-def _learned(entry: Entry, known: dict[str, int], own: int) -> dict[str, int]:
-    """The entries for other hosts that have grown since the host's previous event. An entry of 0 says nothing."""
+def _learned(entry: Entry, known: dict[str, int], histories: Histories) -> dict[str, int]:
+    """The positions of the latest events of other hosts that the previous clock, ``known``, did not name."""
     for name, count in known.items():
         if entry.clock.get(name, 0) < count:
+            event = f"event {entry.clock[entry.host]} of {quoted(entry.host)}"
             now = f"{entry.clock[name]} events" if name in entry.clock else "no event"
-            raise entry.error(
-                f"event {own} of {quoted(entry.host)} knows {now} of {quoted(name)}, but its previous event knew {count}"
-            )
-    return {name: count for name, count in entry.clock.items() if name != entry.host and count > known.get(name, 0)}
-
-
-def _event(entry: Entry, name: str, count: int, histories: Histories) -> int:
-    """The position of an event that a clock names."""
-    positions = histories.get(name, [])
-    if count > len(positions):
-        hint = "" if positions else "; if that process has a log of its own, give both files together"
-        raise entry.error(
-            f"the clock names event {count} of {quoted(name)}, but the log has {len(positions)} events of it{hint}"
-        )
-    return positions[count - 1]
+            raise entry.error(f"{event} knows {now} of {quoted(name)}, but its previous event knew {count}")
+    causes = {}
+    for name, count in entry.clock.items():
+        if name != entry.host and count > known.get(name, 0):  # an entry of 0 says nothing
+            positions = histories.get(name, [])
+            if count > len(positions):
+                hint = "" if positions else "; if that process has a log of its own, give both files together"
+                named = f"the clock names event {count} of {quoted(name)}"
+                raise entry.error(f"{named}, but the log has {len(positions)} events of it{hint}")
+            causes[name] = positions[count - 1]
+    return causes
 
 
 def _not_merged(entry: Entry, name: str, cause: Entry) -> LogError:
