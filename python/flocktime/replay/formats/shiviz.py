@@ -50,7 +50,7 @@ _ClockLine = tuple[int, str, dict[str, int], str | None]  # its number, the host
 
 def recognises(text: Text) -> bool:
     """Whether one of the first lines has a vector clock that names the word before it, or is the pattern of a layout."""
-    return any(_is_header(line) or _is_clock_line(line) or _has_clock(line) for _, line in _first_lines(text))
+    return any(_is_header(line) or _is_clock_line(line) or _split_at_host(line) for _, line in _first_lines(text))
 
 
 def resembles(text: Text) -> bool:
@@ -122,10 +122,20 @@ def _is_clock_line(line: str) -> re.Match[str] | None:
     return match if match and _names(match["clock"], match["host"]) else None
 
 
-def _has_clock(line: str) -> bool:
+def _split_at_host(line: str) -> tuple[str, str, str] | None:
+    """The text before a host, the host, and the text from its clock on; ``None`` if no JSON names the word before it.
+
+    A host may stand in brackets and behind a path: ``[akka://System/user/node0]``.
+    """
     opening = _CLOCK_OPENS.search(line)
-    before = line[: opening.start()].split() if opening else []
-    return opening is not None and any(_names(line[opening.start() :], host) for host in _spellings(before[-1:]))
+    if opening is None or not (before := line[: opening.start()].strip()):
+        return None
+    word, rest = before.split()[-1], line[opening.start() :]
+    bare = word.strip("[](){}<>:,;")
+    for host in (word, bare, bare.rsplit("/", 1)[-1]):
+        if _names(rest, host):
+            return before.removesuffix(word).strip(), host, rest
+    return None
 
 
 def _names(clock: str, host: str) -> bool:
@@ -149,7 +159,7 @@ def _layout(lines: list[Line]) -> tuple[str, int]:
     skipped = lines[0][0] if lines and lines[0][1].startswith("=== Execution #") else 0  # GoVector with AppendLog
     are_clocks = [_is_clock_line(line) is not None for number, line in lines if number > skipped]
     whole, others = are_clocks.count(True), are_clocks.count(False)
-    if not whole or not others or whole < sum(_has_clock(line) for _, line in lines) - whole:
+    if not whole or not others or whole < sum(_split_at_host(line) is not None for _, line in lines) - whole:
         return ONE_LINE, skipped
     return (CLOCK_FIRST if are_clocks[0] else TEXT_FIRST), skipped
 
@@ -246,16 +256,14 @@ class _Reader:
 
     def _event_in(self, number: int, line: str) -> Entry | None:
         """The event in a line with other text. JSON that does not name the word before it is a part of the text."""
-        opening = _CLOCK_OPENS.search(line)
-        if opening is None:
+        parts = _split_at_host(line)
+        if parts is None:
             return None
-        before, rest = line[: opening.start()].rstrip(), line[opening.start() :]
-        words = before.split()[-1:]
-        host = next((name for name in _spellings(words) if _names(rest, name)), None)
-        parsed = None if host is None else self._clock(number, rest)
-        if host is None or parsed is None or host not in parsed[0]:
+        before, host, rest = parts
+        parsed = self._clock(number, rest)
+        if parsed is None or host not in parsed[0]:
             return None
-        before, after = before.removesuffix(words[0]).strip(), rest[parsed[1] :].strip()
+        after = rest[parsed[1] :].strip()
         return self._entry(number, host, parsed[0], after or before, find_time(before, host) or find_time(after, host))
 
     def _clock(self, number: int, text: str) -> tuple[dict[str, int], int] | None:
@@ -311,14 +319,6 @@ class _Message:
         elif len(self.text) < MAX_TEXT:
             self.text += "\n" + line
         return self.filled
-
-
-def _spellings(words: list[str]) -> tuple[str, ...]:
-    """A host may stand in brackets and behind a path: ``[akka://System/user/node0]``."""
-    if not words:
-        return ()
-    bare = words[0].strip("[](){}<>:,;")
-    return words[0], bare, bare.rsplit("/", 1)[-1]
 
 
 def _checked(value: Any) -> dict[str, int]:
