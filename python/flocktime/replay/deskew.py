@@ -272,4 +272,4 @@ def find_correction(
     offsets = solve(evidence, reference)
     if offsets.was_set:
         record("", spans, lambda trace, *call: offsets.settle(trace[-16:], *call))
-    return Correction(offsets, evidence, process_names({(span.service, span.address): None for span in spans}), notes)
+    return Correction(offsets, evidence, process_names((span.service, span.address) for span in spans), notes)

@@ -25,7 +25,7 @@ from flocktime.replay.formats.span_fields import NUMBERED_KINDS, TRAITS, SpanRea
 from flocktime.replay.formats.text import OnRead, Text, contents
 from flocktime.replay.offsets import NEAR, Offsets
 from flocktime.replay.recording import EdgeKind, Limits, LogError
-from flocktime.replay.spans import NOTES, Span, clock_at, process_names, record
+from flocktime.replay.spans import Note, Span, clock_at, process_names, record
 from flocktime.replay.suspects import Diagnosis, Differences, diagnose_pairs
 
 __all__ = ["Lines", "Summary", "Unsuited", "settle", "summarise", "summary_of"]
@@ -303,7 +303,7 @@ class _Edges(Lines):
         common, (events, orphans, moved, divided), tallies, processes, samples = read_edges(self, files)
         if not processes and not self._events:
             raise Unsuited  # the usual reader says why there are no spans
-        self._notes.update({NOTES[2]: orphans, NOTES[5]: moved, DIVIDED: divided})
+        self._notes.update({Note.ORPHAN: orphans, Note.MOVED: moved, DIVIDED: divided})
         for key, tally in tallies.items():
             self._add(key, *tally)
         names = process_names(key for key, number in self.names.items() if number in self._seen.union(processes))
@@ -335,7 +335,7 @@ class _Edges(Lines):
             found.inverted[KINDS[kind].value] += earlier
         found.judged = found.edges  # all spans of these traces have times
         found.diagnosis = diagnose_pairs(differences, found.processes, evidence)
-        found.notes = [f"{count} {what}" for what in (*NOTES, DIVIDED) if (count := self._notes[what])] + self.notes()
+        found.notes = [f"{count} {what}" for what in (*Note, DIVIDED) if (count := self._notes[what])] + self.notes()
         return common, found
 
     def _add(self, key: tuple[int, int, int], smallest_us: int, counts: Sequence[int]) -> None:

@@ -21,13 +21,14 @@ import re
 from collections import Counter, defaultdict
 from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
+from enum import StrEnum
 from itertools import chain
 from typing import Final, NamedTuple, TypeAlias
 
 from flocktime.replay.evidence import Evidence, Sampled
 from flocktime.replay.recording import MAX_PROCESSES, Edge, EdgeKind, Event, LogError, Recording
 
-__all__ = ["NOTES", "Span", "clock_at", "distinct_reports", "on_cycles", "process_names", "record"]
+__all__ = ["Note", "Span", "clock_at", "distinct_reports", "on_cycles", "process_names", "record"]
 
 #: The labels of a span's start and end, by its kind.
 _LABELS: Final = {
@@ -37,21 +38,27 @@ _LABELS: Final = {
     "CONSUMER": ("receives message", "has received"),
     None: ("starts", "ends"),
 }
+#: The edges that are not simply from a parent to its child, by the kinds of both.
+_CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
+    ("CLIENT", "SERVER"): EdgeKind.REQUEST,
+    ("PRODUCER", "CONSUMER"): EdgeKind.MESSAGE,
+}
 _LOOPBACK: Final = re.compile(r"localhost\b|127\.|::1$|0\.0\.0\.0$")
 KINDS: Final = ("CLIENT", "CONSUMER", "PRODUCER", "SERVER")
 
-#: Remarks on spans, with their number before them.
-NOTES: Final = (
-    "report(s) ignored that repeat another report",
-    "span(s) without a start: only their annotations are events",
-    "span(s) whose parent is not in the log",
-    "span(s) whose parent id belongs to several spans, so the parent is unknown: no edge",
-    "span(s) that are their own ancestor, so the parent is unknown: no edge",
-    "span(s) moved by deskew or Jaeger: this report is about the times before that correction",
-)
-
 SpanKey = tuple[str, str]  # trace id, span id
 OnCall: TypeAlias = Callable[[str, str, str, Sampled], object]
+
+
+class Note(StrEnum):
+    """Remarks on spans. A report has them in this order, each with its number before it."""
+
+    REPEATED = "report(s) ignored that repeat another report"
+    WITHOUT_START = "span(s) without a start: only their annotations are events"
+    ORPHAN = "span(s) whose parent is not in the log"
+    AMBIGUOUS = "span(s) whose parent id belongs to several spans, so the parent is unknown: no edge"
+    CYCLIC = "span(s) that are their own ancestor, so the parent is unknown: no edge"
+    MOVED = "span(s) moved by deskew or Jaeger: this report is about the times before that correction"
 
 
 @dataclass(slots=True)
@@ -121,8 +128,11 @@ def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = No
         LogError: there are too many processes.
     """
     distinct = distinct_reports(reports)
-    names = process_names({(span.service, span.address): None for span in distinct})
-    operations = _Operations()
+    names = process_names((span.service, span.address) for span in distinct)
+    notes = dict.fromkeys(Note, 0)
+    notes[Note.REPEATED] = len(reports) - len(distinct)
+    notes[Note.MOVED] = sum(span.moved_us != 0 for span in reports)
+    operations = _Operations(notes)
     recording = Recording(log_format, [], [])
     events, edges = recording.events, recording.edges
     for span in distinct:
@@ -139,11 +149,7 @@ def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = No
     edges += operations.edges(recording.evidence, on_call)
     clocks = recording.evidence.processes.items()
     recording.resolutions_us = {process: max(1, clock.resolution_ns // 1000) for process, clock in clocks}
-    without_start = sum(span.start_us is None for span in distinct)
-    moved = sum(span.moved_us != 0 for span in reports)
-    repeated = len(reports) - len(distinct)
-    counts = (repeated, without_start, operations.orphans, operations.ambiguous, operations.cyclic, moved)
-    recording.notes += [f"{count} {what}" for what, count in zip(NOTES, counts, strict=True) if count]
+    recording.notes = [f"{count} {what}" for what, count in notes.items() if count]
     return recording
 
 
@@ -165,11 +171,10 @@ def distinct_reports(reports: Sequence[Span]) -> list[Span]:
     If one of several equal reports says that no answer came, none came: an error is reported late, but never withdrawn.
     """
     _join_traces(reports)
+    found: dict[tuple[object, ...], Span] = {}
     for report in reports:
         if report.kind == "CONSUMER" and "receive" in report.name.split():  # it has waited for the message
             report.kind = None
-    found: dict[tuple[object, ...], Span] = {}
-    for report in reports:
         content = (report.trace, report.id, report.parent, report.kind, report.name, report.service, report.address,
                    report.start_us, report.end_us, report.annotations)  # fmt: skip
         first = found.setdefault(content, report)
@@ -225,14 +230,12 @@ class _Operation:
 class _Operations:
     """All operations by id. Those that share one are the halves of a call, or several receivers of a message."""
 
-    def __init__(self) -> None:
+    def __init__(self, notes: dict[Note, int]) -> None:
+        self._notes = notes
         self._by_key: dict[SpanKey, list[_Operation]] = defaultdict(list)
         #: The only operation with an id, also of a kind or in a process; ``None`` if there are several.
         self._only: dict[tuple[SpanKey, str | None], _Operation | None] = {}
         self._parents: dict[SpanKey, SpanKey] = {}  # of spans without a start
-        self.orphans = 0
-        self.ambiguous = 0
-        self.cyclic = 0
 
     def add(self, operation: _Operation) -> None:
         key = operation.span.key
@@ -242,10 +245,11 @@ class _Operations:
 
     def add_fragment(self, span: Span) -> None:
         """Add a span without a start: it may still link its children to its own parent."""
+        self._notes[Note.WITHOUT_START] += 1
         if span.parent:
             self._parents[span.key] = span.trace, span.parent
 
-    def edges(self, evidence: Evidence, on_call: OnCall | None = None) -> list[Edge]:
+    def edges(self, evidence: Evidence, on_call: OnCall | None) -> list[Edge]:
         """Every edge between two spans. What the spans say about their clocks is added to the evidence."""
         causes = self._causes()
         servers = Counter(client.start for client, kind in causes.values() if kind is EdgeKind.REQUEST)
@@ -287,7 +291,7 @@ class _Operations:
                 causes[child.start.event] = parent, _CALLS.get((parent.span.kind, child.span.kind), EdgeKind.PARENT)
         for position in on_cycles({position: cause.start.event for position, (cause, _) in causes.items()}):
             del causes[position]
-            self.cyclic += 1
+            self._notes[Note.CYCLIC] += 1
         return causes
 
     def _parent_of(self, child: _Operation) -> _Operation | None:
@@ -300,14 +304,14 @@ class _Operations:
             return None
         key = self._nearest_started((child.span.trace, child.span.parent))
         if key is None:
-            self.orphans += 1
+            self._notes[Note.ORPHAN] += 1
             return None
         if key == child.span.key:
-            self.cyclic += 1
+            self._notes[Note.CYCLIC] += 1
             return None
         here = None if child.span.kind in ("SERVER", "CONSUMER") else self._only.get((key, "in " + child.process))
         parent = here or self._only.get((key, "CLIENT")) or self._only[key, ""]
-        self.ambiguous += parent is None
+        self._notes[Note.AMBIGUOUS] += parent is None
         return parent
 
     def _nearest_started(self, key: SpanKey) -> SpanKey | None:
@@ -318,13 +322,6 @@ class _Operations:
             self._parents[key], key = ("", ""), self._parents[key]  # a cycle ends here
         self._parents.update(dict.fromkeys(passed, key))  # so that a long chain is followed once only
         return key if key in self._by_key else None
-
-
-#: The edges that are not simply from a parent to its child, by the kinds of both.
-_CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
-    ("CLIENT", "SERVER"): EdgeKind.REQUEST,
-    ("PRODUCER", "CONSUMER"): EdgeKind.MESSAGE,
-}
 
 
 def on_cycles(cause_of: dict[int, int]) -> list[int]:
