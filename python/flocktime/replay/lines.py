@@ -77,14 +77,13 @@ class Lines:
 
     def __init__(self, paths: Sequence[Path], on_read: OnRead | None = None, names: Iterable[Hashable] = ()) -> None:
         self.names: dict[Any, int] = {name: number for number, name in enumerate(("", *names))}
-        self._files = iter(paths)
+        self._paths = paths
         self._is_small = sum(path.stat().st_size for path in paths) <= SMALL
         self._on_read = on_read
         self._pieces: Iterator[bytes] | None = None
         self._line = 0  # bytes since its start
         self._leading = 0  # odd lines at the beginning of the file
-        self._documents: list[Documents] = []
-        self._texts: list[Text] = []
+        self._files: list[tuple[Text, Documents]] = []  # the readers of odd lines, for each file that was begun
 
     def name(self, span: Span) -> Hashable:
         """What has a number: the process of a span, or its service."""
@@ -93,10 +92,10 @@ class Lines:
     def read(self) -> bytes:
         """The next piece of a file; empty at its end."""
         if self._pieces is None:
-            file = next(self._files)
-            self._documents.append(Documents(str(file)))
-            self._texts.append(Text((), Limits()))
-            self._texts[-1].file = str(file)
+            file = self._paths[len(self._files)]
+            text = Text((), Limits())
+            text.file = str(file)
+            self._files.append((text, Documents(text.file)))
             self._pieces, self._line, self._leading = contents(file, PIECE, self._on_read), 0, 0
         try:
             piece = next(self._pieces, b"")
@@ -132,15 +131,16 @@ class Lines:
         """The spans of an odd line."""
         if self._is_small:
             raise Unsuited
-        text = self._texts[-1].readable(line.decode(errors="surrogateescape").rstrip("\n"), number)
+        text, found = self._files[-1]
+        readable = text.readable(line.decode(errors="surrogateescape").rstrip("\n"), number)
         spans: list[Span] = []
-        for _, document, *_ in documents(iter((text,)), without_unused_tags):
+        for _, document, *_ in documents(iter((readable,)), without_unused_tags):
             if isinstance(document, LogError):
                 document.line = number
-            spans += self._documents[-1].read(document, number)
+            spans += found.read(document, number)
         if number == self._leading + 1:
             self._leading = number
-            if {*self._documents[-1].formats} != {"OTLP"} and (spans or number > LEADING):
+            if {*found.formats} != {"OTLP"} and (spans or number > LEADING):
                 raise Unsuited
         return [self._row(span) for span in spans]
 
@@ -150,11 +150,7 @@ class Lines:
 
     def notes(self) -> list[str]:
         """Remarks on what was ignored."""
-        return [
-            note
-            for text, found in zip(self._texts, self._documents, strict=True)
-            for note in text.notes() + found.notes()
-        ]
+        return [note for text, found in self._files for note in text.notes() + found.notes()]
 
     def _row(self, span: Span) -> Row:
         start_us, end_us = (-1 if us is None else us for us in (span.start_us, span.end_us))
@@ -224,7 +220,7 @@ class Summary:
 
 def summary_of(paths: Sequence[Path], on_read: OnRead | None = None) -> Summary:
     """Summarise files of OTLP lines that are one recording. Errors are those of ``summarise``."""
-    return _Edges(paths, on_read).summary(len(paths))[1]
+    return _Edges(paths, on_read).summary()[1]
 
 
 def summarise(paths: Sequence[Path], on_read: OnRead | None = None) -> list[tuple[list[str], Summary]]:
@@ -237,7 +233,7 @@ def summarise(paths: Sequence[Path], on_read: OnRead | None = None) -> list[tupl
         LogError: there are too many processes.
         OSError: a file cannot be read.
     """
-    common, summary = _Edges(paths, on_read).summary(len(paths))
+    common, summary = _Edges(paths, on_read).summary()
     groups = joined(len(paths), common)
     if len(groups) > 1:
         return [found for group in groups for found in summarise([paths[file] for file in group], on_read)]
@@ -298,9 +294,9 @@ class _Edges(Lines):
             counts = [1, *(int(later_us < -unit_us) for unit_us in _UNITS_US)]
             self._add((int(cause.process), int(effect.process), KINDS.index(edge.kind)), later_us, counts)
 
-    def summary(self, files: int) -> tuple[set[tuple[int, int]], Summary]:
+    def summary(self) -> tuple[set[tuple[int, int]], Summary]:
         """Read all files. Returns the pairs of files that have a trace in common, too."""
-        common, (events, orphans, moved, divided), tallies, processes, samples = read_edges(self, files)
+        common, (events, orphans, moved, divided), tallies, processes, samples = read_edges(self, len(self._paths))
         if not processes and not self._events:
             raise Unsuited  # the usual reader says why there are no spans
         self._notes.update({Note.ORPHAN: orphans, Note.MOVED: moved, DIVIDED: divided})
