@@ -62,7 +62,9 @@ class Suspect:
         """By how much it is wrong, in words."""
         by = f"by at least {milliseconds(self.at_least_us)}"
         if self.at_most_us is not None and self.at_most_us >= self.at_least_us:
-            by = f"by {_range(self.at_least_us, self.at_most_us)}"
+            least, most = milliseconds(self.at_least_us), milliseconds(self.at_most_us)
+            unit = " " + most.split()[1]
+            by = f"by {least.removesuffix(unit)} to {most}"
         elif self.at_most_us is not None:
             by += " at one time (the offset changes within the log)"
         if _may_be_time_zone(self):
@@ -121,21 +123,15 @@ class Diagnosis:
             if self.is_late:
                 right = "no clock is wrong by more than a few ms as far as the messages show"
                 return f"{right}: {found}, look like spans that were recorded late{others}"
-            more = (
-                "; more traces may show one" if self.largest.only_responses else ""
-            )  # a few late responses prove nothing
+            # A few late responses prove nothing.
+            more = "; more traces may show one" if self.largest.only_responses else ""
             return f"no single wrong clock is evident: {found}{others}{more}"
         if self.is_either:
             one, other = self.suspects
-            named = (
-                f"{one.process} is {_side(one)} {one.partner}, or {other.process} is {_side(other)} {other.partner}, "
-            )
-            named += one.amount()
+            named = f"{_claim(one)}, or {_claim(other)}, {one.amount()}"
             explained = max(one.explained, other.explained)
         else:
-            named = ", and ".join(
-                f"{each.process} is {_side(each)} {each.partner}, {each.amount()}" for each in self.suspects[:3]
-            )
+            named = ", and ".join(f"{_claim(each)}, {each.amount()}" for each in self.suspects[:3])
             named += f", and {len(self.suspects) - 3} more" if len(self.suspects) > 3 else ""
             explained = min(self.between, sum(each.explained for each in self.suspects))
         return f"{named}: that explains {explained} of {_inversions(self.between)}{others}"
@@ -149,15 +145,29 @@ class Diagnosis:
 
 def diagnose(recording: Recording) -> Diagnosis:
     """Find the processes whose clocks are wrong."""
+    units = recording.resolutions_us
     evidence = recording.evidence
-    if not evidence.edges:  # a log without spans
-        evidence = Evidence({process: Process(unit_ns=us * 1000) for process, us in recording.resolutions_us.items()})
-        for edge in recording.edges:
-            cause, effect = recording.events[edge.cause], recording.events[edge.effect]
-            if edge.is_message and cause.wall_us is not None and effect.wall_us is not None:
-                difference_ns = (effect.wall_us - cause.wall_us) * 1000
-                evidence.add(cause.process, effect.process, cause.wall_us * 1000, difference_ns)
-    return diagnose_pairs(_offsets(recording), recording.processes, evidence, has_times=recording.has_times)
+    has_spans = bool(evidence.edges)
+    if not has_spans:  # then its messages are the evidence
+        evidence = Evidence({process: Process(unit_ns=us * 1000) for process, us in units.items()})
+    offsets: dict[Pair, Differences] = {}
+    for edge in recording.edges:
+        cause, effect = recording.events[edge.cause], recording.events[edge.effect]
+        if cause.wall_us is None or effect.wall_us is None:
+            continue
+        difference_us = effect.wall_us - cause.wall_us
+        if edge.is_message and not has_spans:
+            evidence.add(cause.process, effect.process, cause.wall_us * 1000, difference_us * 1000)
+        edges = offsets.setdefault((cause.process, effect.process), Differences(difference_us))
+        edges.edges += 1
+        resolution_us = max(units.get(cause.process, 1), units.get(effect.process, 1))
+        if difference_us < (0 if cause.process == effect.process else -resolution_us):
+            edges.inverted += 1
+            edges.responses += edge.kind is EdgeKind.RESPONSE
+        elif difference_us < 0:
+            edges.below += 1
+        edges.smallest_us = min(edges.smallest_us, difference_us)
+    return diagnose_pairs(offsets, recording.processes, evidence, has_times=recording.has_times)
 
 
 def diagnose_pairs(
@@ -199,26 +209,6 @@ def diagnose_pairs(
     return found
 
 
-def _offsets(recording: Recording) -> dict[Pair, Differences]:
-    found: dict[Pair, Differences] = {}
-    units = recording.resolutions_us
-    for edge in recording.edges:
-        cause, effect = recording.events[edge.cause], recording.events[edge.effect]
-        if cause.wall_us is None or effect.wall_us is None:
-            continue
-        difference = effect.wall_us - cause.wall_us
-        edges = found.setdefault((cause.process, effect.process), Differences(difference))
-        edges.edges += 1
-        resolution_us = max(units.get(process, 1) for process in (cause.process, effect.process))
-        if difference < (0 if cause.process == effect.process else -resolution_us):
-            edges.inverted += 1
-            edges.responses += edge.kind is EdgeKind.RESPONSE
-        elif difference < 0:
-            edges.below += 1
-        edges.smallest_us = min(edges.smallest_us, difference)
-    return found
-
-
 def _suspect(process: str, ahead: bool, offsets: dict[Pair, Differences]) -> Suspect:
     """A process as the inversions on one side of it show it."""
     pairs = [pair for pair, edges in offsets.items() if pair[0] != pair[1] and pair[not ahead] == process]
@@ -243,9 +233,8 @@ def _as_moved(suspect: Suspect, piece: Piece) -> Suspect:
     least_ns, most_ns = sorted((abs(piece.at_least_ns), abs(piece.at_most_ns)))
     if least_ns >= FOREVER:  # it is wrong at some times only
         return suspect
-    return replace(
-        suspect, at_least_us=least_ns // 1000, at_most_us=None if most_ns >= FOREVER else -(-most_ns // 1000)
-    )
+    at_most_us = None if most_ns >= FOREVER else -(-most_ns // 1000)
+    return replace(suspect, at_least_us=least_ns // 1000, at_most_us=at_most_us)
 
 
 def _may_be_time_zone(suspect: Suspect) -> bool:
@@ -255,14 +244,8 @@ def _may_be_time_zone(suspect: Suspect) -> bool:
     return quarters * 900_000_000 <= at_most_us < suspect.at_least_us + 60_000_000 and 1 < quarters <= 104
 
 
-def _side(suspect: Suspect) -> str:
-    return "ahead of" if suspect.ahead else "behind"
-
-
-def _range(least_us: int, most_us: int) -> str:
-    least, most = milliseconds(least_us), milliseconds(most_us)
-    unit = " " + most.split()[1]
-    return f"{least.removesuffix(unit)} to {most}"
+def _claim(suspect: Suspect) -> str:
+    return f"{suspect.process} is {'ahead of' if suspect.ahead else 'behind'} {suspect.partner}"
 
 
 def _inversions(count: int) -> str:
