@@ -17,20 +17,9 @@ from operator import itemgetter
 from typing import Final, TypeAlias
 
 from flocktime._common.arguments import similar
+from flocktime.replay import fits
 from flocktime.replay.evidence import Evidence, Sampled, sampled
-from flocktime.replay.fits import (
-    ENOUGH,
-    FOREVER,
-    LATE,
-    Call,
-    Piece,
-    allowed,
-    correction,
-    fitted,
-    is_blamed,
-    is_probable,
-    uncertainty,
-)
+from flocktime.replay.fits import ENOUGH, FOREVER, LATE, Call, Piece
 
 __all__ = ["FOREVER", "NEAR", "Offsets", "Piece", "clocks_of", "milliseconds", "solve"]
 
@@ -107,11 +96,6 @@ def milliseconds(us: int) -> str:
     return f"{us / 1_000_000:.3f} s" if abs(us) >= 1_000_000 else f"{us / 1000:.3f} ms"
 
 
-def _names(clocks: Iterable[str]) -> str:
-    first, *others = sorted(clocks)
-    return " and ".join([", ".join([first, *others[:-1]]), *others[-1:]])
-
-
 def _moved_by(pieces: list[Piece], time_ns: int) -> int | None:
     """The correction of a clock at a recorded time; ``None`` if the clock has shown it twice."""
     if len(pieces) < 2:
@@ -155,18 +139,15 @@ class _Clocks:
         right = {partner for partner in near if not known[partner]}  # these are better witnesses than corrected ones
         for partner in right if self.answered[clock] & right else near:
             pieces = known[partner]
-            doubt = max(map(uncertainty, pieces), default=0)
+            doubt = max(map(fits.uncertainty, pieces), default=0)
             for one, other, sign, found in ((partner, clock, 1, to), (clock, partner, -1, by)):
                 late, early = self.unit[other] + doubt, 2 * self.unit[one] + doubt
                 for cause_ns, there, back in self.calls.get((one, other), ()):
                     at = cause_ns if one == partner else cause_ns + there
                     moved = _moved_by(pieces, at) if pieces else 0
                     if moved is not None:
-                        later, sooner = (
-                            there - sign * moved + late,
-                            None if back is None else back + sign * moved + early,
-                        )
-                        found.append((at + moved, later, sooner))
+                        sooner = None if back is None else back + sign * moved + early
+                        found.append((at + moved, there - sign * moved + late, sooner))
         to.sort(key=itemgetter(0))
         by.sort(key=itemgetter(0))
         return to, by
@@ -179,7 +160,7 @@ class _Clocks:
         while near:
             *_, clock = heappop(near)
             if clock not in known:
-                known[clock] = fitted(*self.seen(clock, known))
+                known[clock] = fits.fitted(*self.seen(clock, known))
                 corrected += bool(known[clock])
                 if corrected > most:
                     return {}
@@ -187,7 +168,7 @@ class _Clocks:
                     answered, partners = (len(each[partner] & known.keys()) for each in (self.answered, self.partners))
                     heappush(near, (-answered, -partners, partner))
         for clock in [clock for clock, pieces in known.items() if pieces]:  # once more, now that all others are known
-            known[clock] = fitted(*self.seen(clock, known))
+            known[clock] = fits.fitted(*self.seen(clock, known))
         return known
 
     def centred(self, placed: Placed) -> Placed:
@@ -197,7 +178,7 @@ class _Clocks:
         }
         found = placed.copy()
         for clock, pieces in placed.items():
-            best = fitted(*self.seen(clock, exact)) if len(pieces) == 1 and not pieces[0].slope else []
+            best = fits.fitted(*self.seen(clock, exact)) if len(pieces) == 1 and not pieces[0].slope else []
             if len(best) == 1 and not best[0].slope:
                 found[clock] = [pieces[0]._replace(by_ns=best[0].by_ns)]
         return found
@@ -209,7 +190,7 @@ class _Clocks:
             for partner in self.partners[clock] & known.keys():  # one by one, so that all calls count
                 for at, there, back in self.seen(clock, {partner: known[partner]})[0]:
                     if back is not None:
-                        by_ns = correction(pieces, at)
+                        by_ns = fits.correction(pieces, at)
                         total += abs(there + by_ns) + abs(back - by_ns)
         return total
 
@@ -219,8 +200,8 @@ class _Clocks:
         If one alone says so, that one may be wrong. If nothing names the replicas of a partner, it may be several clocks.
         """
         partners = self.partners[clock] & placed.keys()
-        calls = [allowed(*self.seen(clock, {partner: placed[partner]}), shown=True) for partner in partners]
-        return all(is_blamed(piece, calls) for piece in placed[clock])
+        calls = [fits.allowed(*self.seen(clock, {partner: placed[partner]}), shown=True) for partner in partners]
+        return all(fits.is_blamed(piece, calls) for piece in placed[clock])
 
     def solutions(self, clocks: set[str]) -> list[Placed]:
         """The placements with the fewest corrections, of the most evident of these clocks and all that it can reach."""
@@ -245,8 +226,9 @@ class _Clocks:
         found = next(filter(None, likely), equal[0])
         if len(found) > 1:
             found.sort(key=self.waits)
-            if all(is_probable(pieces, *self.seen(clock, found[0])) for clock, pieces in found[0].items() if pieces):
-                found = [placed for placed in found if self.waits(placed) <= 2 * self.waits(found[0])]
+            best = found[0]
+            if all(fits.is_probable(pieces, *self.seen(clock, best)) for clock, pieces in best.items() if pieces):
+                found = [placed for placed in found if self.waits(placed) <= 2 * self.waits(best)]
         if len(found[0]) == 2:  # of two clocks, that of more roots is right
             found.sort(key=lambda placed: sum(self.roots[clock] for clock, pieces in placed.items() if pieces))
             if len({*map(self.roots.get, found[0])}) == 2:
@@ -317,7 +299,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
         while unchecked:
             clock = min(unchecked)
             unchecked.remove(clock)
-            if not clocks.is_blamed(clock, placed) or not is_probable(wrong[clock], *clocks.seen(clock, placed)):
+            if not clocks.is_blamed(clock, placed) or not fits.is_probable(wrong[clock], *clocks.seen(clock, placed)):
                 largest_us = round(max(abs(piece.by_ns) for piece in wrong[clock]) / 1000)
                 by = f" by {milliseconds(largest_us)}" if largest_us else ""
                 found.notes.append(
@@ -353,6 +335,11 @@ def _is_same(one: list[Piece], other: list[Piece]) -> bool:
     return len(both) == 2 and (gap_ns <= LATE or one is other)
 
 
+def _names(clocks: Iterable[str]) -> str:
+    *others, last = sorted(clocks)
+    return f"{', '.join(others)} and {last}" if others else last
+
+
 def _notes(doubtful: Placed, others: str) -> Iterator[str]:
     """What to say of clocks that are wrong, or others are."""
     amounts = sorted((max((-piece.by_ns for piece in pieces), key=abs) for pieces in doubtful.values()), key=abs)
@@ -372,7 +359,7 @@ def clocks_of(evidence: Evidence) -> dict[str, str]:
     for (a, b), edges in evidence.edges.items():
         if names[a] and names[a] == names[b]:
             both = {process: evidence.processes[process] for process in (a, b)}
-            if fitted(*_Clocks(Evidence(both, {(a, b): edges}), {a: a, b: b}).seen(b, {a: []})):
+            if fits.fitted(*_Clocks(Evidence(both, {(a, b): edges}), {a: a, b: b}).seen(b, {a: []})):
                 names.update({process: "" for process, name in names.items() if name == names[a]})
     first: dict[str, str] = {}
     return {process: first.setdefault(name, process) if name else process for process, name in names.items()}
