@@ -31,8 +31,7 @@ ClockFactory = Callable[[int, ManualSource], ReplayClock]
 
 def unlimited_clock(node: int, source: ManualSource) -> ReplayClock:
     """A clock without a drift limit: it accepts every timestamp, however wrong the clocks of the log were."""
-    clock: ReplayClock = Clock(node=node, source=source, max_drift=None)
-    return clock
+    return Clock(node=node, source=source, max_drift=None)
 
 
 @dataclass(slots=True, repr=False)
@@ -158,11 +157,9 @@ def _readings(recording: Recording) -> list[int]:
 def _by_process(events: Sequence[Event]) -> dict[str, list[int]]:
     """The positions of the events of each process, in the order in which they happened there."""
     queues: dict[str, list[int]] = defaultdict(list)
-    for position, event in enumerate(events):
-        queues[event.process].append(position)
-    for positions in queues.values():
-        positions.sort(key=lambda position: (events[position].order, position))
-    return dict(queues)
+    for position in sorted(range(len(events)), key=lambda position: events[position].order):
+        queues[events[position].process].append(position)
+    return queues
 
 
 def causal_order(recording: Recording, readings: Sequence[int]) -> list[int]:

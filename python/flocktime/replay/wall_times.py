@@ -83,20 +83,7 @@ _TIME_KEYS: Final = ("t", "ts", "time", "timestamp", "date", "datetime", "asctim
 
 #: What may stand before a time: anything in brackets or in a column of its own, levels, numbers, pairs, and the host.
 _SEPARATE: Final = re.compile(r"\[[^\[\]]*\]|\([^()]*\)|<[^<>]*>|^.*\|")
-_LEVELS: Final = (
-    "TRACE",
-    "DEBUG",
-    "INFO",
-    "NOTICE",
-    "WARN",
-    "WARNING",
-    "ERROR",
-    "SEVERE",
-    "CRITICAL",
-    "FATAL",
-    "PANIC",
-    *"DIWEFA",
-)
+_LEVEL: Final = re.compile("TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|SEVERE|CRITICAL|FATAL|PANIC|[DIWEFA]")
 _PAIR: Final = re.compile(r"\d|=|\":")
 
 
@@ -183,7 +170,7 @@ def find_time(text: str, host: str = "") -> WrittenTime | None:
     if not _HINT.search(text, 0, _SEARCHED):
         return None
     text = _plain(text[:_SEARCHED])
-    match = _TIME.search(text, 0, _SEARCHED) or _DIGITS.search(text, 0, _SEARCHED)
+    match = _TIME.search(text) or _DIGITS.search(text)
     if match is None or re.match(r"\d:", match[0]):
         return None  # 0:00:05 is a duration
     before = text[: match.start()]
@@ -192,7 +179,7 @@ def find_time(text: str, host: str = "") -> WrittenTime | None:
             return None
         before = before[: key.start()]
     words = (word.strip('[](){}<>,:;-"@') for word in _SEPARATE.sub(" ", before).split())
-    if any(word and word != host and word.upper() not in _LEVELS and not _PAIR.search(word) for word in words):
+    if any(word and word != host and not (_PAIR.search(word) or _LEVEL.fullmatch(word.upper())) for word in words):
         return None
     place = sum(any(map(str.isalnum, word)) for word in before.split())
     if match.re is _DIGITS:
@@ -209,11 +196,9 @@ def exact_time(text: str) -> WrittenTime:
             return WrittenTime(-1, problem=f"a time in digits must have 10, 13, 16 or 19 digits, not {quoted(field)}")
         return _checked(-1, int(field) * unit // 1000, max(1, unit // 1000), field)
     match = _TIME.search(field, 0, _SEARCHED)
-    return (
-        _read(match, -1, [field[: match.start()]])
-        if match
-        else WrittenTime(-1, problem=f"expected a time, found {quoted(field)}")
-    )
+    if match is None:
+        return WrittenTime(-1, problem=f"expected a time, found {quoted(field)}")
+    return _read(match, -1, [field[: match.start()]])
 
 
 def _plain(text: str) -> str:
@@ -278,11 +263,9 @@ def _dates(text: str, year: str | None) -> dict[str, tuple[int, int, int]]:
         return {"": (first, second, third)}
     orders = {"year first": (2000 + first, second, third)} if third < 100 else {}
     third += 2000 * (third < 100)
-    return (
-        orders
-        | ({} if "." in text else {"month first": (third, first, second)})
-        | {"day first": (third, second, first)}
-    )
+    if "." not in text:
+        orders["month first"] = third, first, second
+    return orders | {"day first": (third, second, first)}
 
 
 def _zone(text: str | None) -> timezone:

@@ -31,19 +31,10 @@ _SIGNALS: Final = frozenset(
 )
 #: Objects that describe the spans beside them, and have none.
 WITHOUT_SPANS: Final = _SIGNALS | {"resource", "processes", "scope", "attributes"}
+_OF_OTLP: Final = frozenset(("resourceSpans", "resource_spans", "scopeSpans", "scope_spans", "batches"))
+_OF_ELASTICSEARCH: Final = frozenset(("hits", "index", "create"))  # the last two stand before each row
 #: Members of documents that may hold no span without being odd.
-_HOLDERS: Final = _SIGNALS | {
-    "resourceSpans",
-    "resource_spans",
-    "scopeSpans",
-    "scope_spans",
-    "batches",
-    "spans",
-    "data",
-    "hits",
-    "index",  # of Elasticsearch, before each row
-    "create",
-}
+_HOLDERS: Final = _SIGNALS | _OF_OTLP | _OF_ELASTICSEARCH | {"spans", "data"}
 _FORMATS: Final = {"id": "Zipkin v2", "spanID": "Jaeger"}
 
 #: Deeper objects are not searched.

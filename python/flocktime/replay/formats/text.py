@@ -59,12 +59,10 @@ class Text:
         else:
             self.file = ""
             self._pieces = _joined(source)
-        head = []
-        size = 0
-        while size < PIECE and (piece := next(self._pieces, "")):
-            head.append(piece)
-            size += len(piece)
-        self.head = "".join(head)
+        head = ""
+        while len(head) < PIECE and (piece := next(self._pieces, "")):
+            head += piece
+        self.head = head
 
     def pieces(self) -> Iterator[str]:
         """The whole text, in pieces that end anywhere."""
