@@ -86,6 +86,8 @@ _SEPARATE: Final = re.compile(r"\[[^\[\]]*\]|\([^()]*\)|<[^<>]*>|^.*\|")
 _LEVEL: Final = re.compile("TRACE|DEBUG|INFO|NOTICE|WARN|WARNING|ERROR|SEVERE|CRITICAL|FATAL|PANIC|[DIWEFA]")
 _PAIR: Final = re.compile(r"\d|=|\":")
 
+_TimeOfDay = tuple[int, int, int, int, str | None]  # hour, minute, second, microsecond, zone
+
 
 @dataclass(frozen=True, slots=True)
 class WrittenTime:
@@ -219,7 +221,7 @@ def _read(match: re.Match[str], place: int, before: list[str]) -> WrittenTime:
         hour = hour % 12 + 12 * (part["half"][0] in "Pp") if 1 <= hour <= 12 else 24  # the hour 24 does not exist
     date = part["date"] or ""
     dates = _dates(date, part["weekday"] and part["year"])
-    time = (hour, int(part["minute"]), int(part["second"]), int(digits.ljust(6, "0")), _zone(part["zone"]))
+    time = (hour, int(part["minute"]), int(part["second"]), int(digits.ljust(6, "0")), part["zone"])
     readings = _moments(dates, time)
     if not readings:
         return WrittenTime(place, problem=f"the date or time does not exist: {quoted(match.group())}")
@@ -234,14 +236,12 @@ def _read(match: re.Match[str], place: int, before: list[str]) -> WrittenTime:
     return found if found.problem or "" in dates else replace(found, readings=readings)
 
 
-def _moments(
-    dates: dict[str, tuple[int, int, int]], time: tuple[int, int, int, int, timezone]
-) -> tuple[tuple[str, int], ...]:
+def _moments(dates: dict[str, tuple[int, int, int]], time: _TimeOfDay) -> tuple[tuple[str, int], ...]:
     """The time on each of these dates that exists, in microseconds since 1970, with the order of the date."""
     found = []
     for order, (year, month, day) in dates.items():
         with suppress(ValueError, OverflowError):
-            moment = datetime(year or 2000, month, day, *time)
+            moment = datetime(year or 2000, month, day, *time[:4], _zone(time[4]))
             found.append((order, (moment - _1970) // _MICROSECOND))
     return tuple(found)
 
