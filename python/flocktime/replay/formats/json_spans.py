@@ -84,8 +84,11 @@ def places(document: Any, line: int = 1) -> list[Place]:
         process: Any = None
         if isinstance(value, dict):
             line = value.get(LINE, line)
-            processes = around.get("processes")
-            process = processes.get(value.get("processID")) if isinstance(processes, dict) else around.get("resource")
+            processes, key = around.get("processes"), value.get("processID")
+            if not isinstance(processes, dict):
+                process = around.get("resource")
+            elif isinstance(key, str):
+                process = processes.get(key)
             if not has_start(value):
                 known = len(found)
                 around = value if "resource" in value or "processes" in value else around

@@ -201,10 +201,14 @@ def _unit_ns(number: int, unit_ns: int) -> int:
 
 def _events(span: Fields) -> list[Fields]:
     """The objects that describe events within a span."""
-    found = _first(span, _EVENTS)[1]
     times, names = span.get("Events.Timestamp"), span.get("Events.Name")  # the columns of a table
     if isinstance(times, list) and isinstance(names, list):
         return [{"time": time, "name": name} for time, name in zip(times, names, strict=False)]
+    return _objects(_first(span, _EVENTS)[1])
+
+
+def _objects(found: Any) -> list[Fields]:
+    """The objects in a value that should be a list of them."""
     return [each for each in found if isinstance(each, dict)] if isinstance(found, list) else []
 
 
@@ -327,7 +331,7 @@ class SpanReader:
 
     def _parent(self, value: Fields) -> str:
         """The parent in the same trace. A span that only follows from another one starts after it, too."""
-        references = [each for each in value.get("references") or () if isinstance(each, dict)]
+        references = _objects(value.get("references"))
         trace = _first(value, _TRACE)[1]
         try:
             for kind in ("CHILD_OF", "FOLLOWS_FROM"):
