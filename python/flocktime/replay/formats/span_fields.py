@@ -162,7 +162,7 @@ def move(span: Fields, by_us: int, *, had_end: bool = True) -> None:
             elif found:
                 value[name] = _later(found, unit_ns, by_ns)
     if "spanID" in span or "operationName" in span:
-        warnings = [each for each in span.get("warnings") or () if not _MOVED.search(str(each))]
+        warnings = [each for each in _listed(span.get("warnings")) if not _MOVED.search(str(each))]
         length = f"{by_us / 1000:.3f}".rstrip("0").rstrip(".")
         span["warnings"] = [*warnings, f"This span's timestamps were adjusted by {length}ms"]
         return
@@ -173,9 +173,16 @@ def move(span: Fields, by_us: int, *, had_end: bool = True) -> None:
     if isinstance(others, dict) or not (others or name == "attributes"):
         span[name] = (others or {}) | {key: str(amount)}
     else:
-        others = [each for each in others or () if not (isinstance(each, dict) and _first(each, _KEY)[1] == key)]
+        others = [each for each in _listed(others) if not (isinstance(each, dict) and _first(each, _KEY)[1] == key)]
         mark = {"Key": key, "Value": {"Type": "INT64", "Value": amount}}
         span[name] = [*others, mark if name == "Attributes" else {"key": key, "value": {"intValue": str(amount)}}]
+
+
+def _listed(found: Any) -> list[Any]:
+    """A value that should be a list. Any other value stays in the file, as the only element."""
+    if isinstance(found, list):
+        return found
+    return [found] if found else []
 
 
 def _later(found: Any, unit_ns: int, by_ns: int) -> Any:
