@@ -189,6 +189,10 @@ def _show(value: object) -> str:
 
 
 def _no_timestamp(complaint: str, value: object) -> TypeError:
+    return TypeError(no_timestamp_message(complaint, value))
+
+
+def no_timestamp_message(complaint: str, value: object) -> str:
     """An argument is no ``Timestamp``. The message names the call that converts the value."""
     kind, call = type(value).__name__, None
     if isinstance(value, str):
@@ -197,7 +201,7 @@ def _no_timestamp(complaint: str, value: object) -> TypeError:
         call = {16: "from_bytes(data)", 32: "from_hex(data.decode())"}.get(len(value))
     elif kind in ("datetime", "UUID"):
         call = f"from_{kind.lower()}(value)"
-    return TypeError(f"{complaint}, not {kind}" + (f". Timestamp.{call} converts it" if call else ""))
+    return f"{complaint}, not {kind}" + (f". Timestamp.{call} converts it" if call else "")
 
 
 def _unnamed(value: object) -> TypeError:
@@ -266,6 +270,13 @@ def _invalid(form: str, reason: str, position: int | None, value: object) -> Inv
 def _drift(
     remote: Any, offset: timedelta, limit: timedelta, refused_nodes: int = 1, set_back: timedelta = timedelta()
 ) -> DriftError:
+    message = drift_message(remote, offset, limit, refused_nodes, set_back)
+    return DriftError(message, remote=remote, offset=offset, limit=limit)
+
+
+def drift_message(
+    remote: Any, offset: timedelta, limit: timedelta, refused_nodes: int = 1, set_back: timedelta = timedelta()
+) -> str:
     """``refused_nodes`` and ``set_back`` are from the last ten minutes. They show which of both clocks is probably wrong."""
     if set_back and set_back >= offset - limit:
         evidence = f"was set back by {_span(set_back)} within ten minutes, so check this host first"
@@ -274,11 +285,10 @@ def _drift(
     else:
         nodes = "one node" if refused_nodes <= 1 else f"{refused_nodes} nodes"
         evidence = f"has refused only {nodes} within ten minutes. If it accepts others, check that host first"
-    message = (
+    return (
         f"timestamp from node {remote.node:012x} is {_span(offset)} ahead; the drift limit is {_span(limit)}. "
         f"Either that host's clock is ahead, or this clock is behind. This clock {evidence}."
     )
-    return DriftError(message, remote=remote, offset=offset, limit=limit)
 
 
 def _epoch(why: str, epoch: int, proposed: int, remote: Any = None, wait_s: float = 0.0) -> EpochError:

@@ -35,7 +35,7 @@ from flocktime import (
     TimestampRefused,
 )
 from flocktime._common.arguments import checked_str
-from flocktime._common.errors import _drift, clean
+from flocktime._common.errors import clean, drift_message
 from flocktime._common.former import add_keys, keep_names
 from flocktime.integrations._carriers import (
     FLOCK_HEADER,
@@ -317,13 +317,13 @@ def _warn(clock: Clock, received: Received, sender: str | None) -> None:
 
 def _warning(clock: Clock, received: Received, sender: str) -> str:
     """Which clock has refused whose timestamp, why, and what follows."""
-
     remote, error = received.remote, received.error
     reason = f"header {FLOCK_HEADER if isinstance(error, HeaderError) else HEADER}: {error}"
     if received.outcome == "refused" and remote is not None:
         # The drift policies "ignore" and "clamp" raise no error, but the operator should read the same.
+        limit = clock.max_drift or timedelta(0)
         is_refused = isinstance(error, TimestampRefused)
-        reason = str(error if is_refused else _drift(remote, clock.offset_of(remote), clock.max_drift or timedelta(0)))
+        reason = str(error) if is_refused else drift_message(remote, clock.offset_of(remote), limit)
     by = f"{clean(clock.name)} " if clock.name else ""
     source = f" from {clean(sender)}" if sender else ""
     text = f"{by}refused the timestamp of a message{source}: {reason.removesuffix('.')}."

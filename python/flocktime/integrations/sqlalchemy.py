@@ -15,7 +15,7 @@ from sqlalchemy import Dialect
 from sqlalchemy.types import BINARY, LargeBinary, TypeDecorator
 
 from flocktime import Timestamp
-from flocktime._common.errors import _no_timestamp
+from flocktime._common.errors import no_timestamp_message
 
 __all__ = ["TimestampType"]
 
@@ -45,7 +45,7 @@ class TimestampType(TypeDecorator[Timestamp]):
         if value is None:
             return None
         if not isinstance(value, Timestamp):
-            raise _no_timestamp("the value of this column must be a Timestamp or None", value)
+            raise TypeError(no_timestamp_message("the value of this column must be a Timestamp or None", value))
         return value.to_bytes()
 
     def literal_processor(self, dialect: Dialect) -> Callable[[Any], str]:
