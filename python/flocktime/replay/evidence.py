@@ -104,8 +104,7 @@ class Evidence:
 
     >>> evidence = Evidence()
     >>> evidence.add("shop", "stock", cause_ns=1_000_000, there_ns=-39_500_000, back_ns=40_700_000)
-    >>> list(evidence.edges["shop", "stock"])
-    [(1000000, -39500000, 40700000)]
+    (1000000, -39500000, 40700000)
 
     Attributes:
         processes: the counters of each process.

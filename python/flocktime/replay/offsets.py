@@ -268,7 +268,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     >>> for second in range(10):
     ...     for shop, stock in (("shop", "stock"), ("shop", "pay"), ("pay", "stock")):
     ...         ahead = 40_000_000 * ((stock == "stock") - (shop == "stock"))
-    ...         evidence.add(shop, stock, second * 10**9, 300_000 + ahead, 400_000 - ahead)
+    ...         edge = evidence.add(shop, stock, second * 10**9, 300_000 + ahead, 400_000 - ahead)
     >>> solve(evidence).by_ns("stock", "any trace", 5 * 10**9)
     -39950000
     """
