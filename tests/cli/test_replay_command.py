@@ -17,6 +17,7 @@ from flocktime import Clock, Timestamp
 from flocktime.cli import replay as command
 from flocktime.cli.main import main
 from flocktime.replay import replay
+from tests.replay.test_trace_formats import START, otlp
 from tests.support import environment
 
 if TYPE_CHECKING:
@@ -222,6 +223,16 @@ def test_an_output_that_cannot_be_written(good: Path, tmp_path: Path, capsys: py
     out, err = capsys.readouterr()
     assert json.loads(out)["exit_code"] == 2
     assert str(tmp_path) in err
+
+
+def test_too_many_processes_in_a_long_file(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """The reader of long files refuses them in the same words as the usual one."""
+    path = tmp_path / "many.jsonl"
+    calls = [(f"service {at}", f"{at:016x}", "", "SERVER", "GET", START, 5, None) for at in range(1, 4098)]
+    path.write_text("".join(json.dumps(otlp([call])) + "\n" for call in calls))
+    assert path.stat().st_size >= command._LONG
+    assert run(path) == 2
+    assert capsys.readouterr().err == "flocktime replay: more than 4096 processes\n"
 
 
 def test_limits_can_be_raised(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

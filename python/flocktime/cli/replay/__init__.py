@@ -163,8 +163,11 @@ def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> 
 
     most = limits(options)
     if options.pattern is None and options.output is None and may_be_lines(options):
-        with suppress(Unsuited, LogError, OSError):  # then the usual reader says what is wrong
-            summaries = summarise(options.files, on_read)
+        with suppress(Unsuited, OSError):  # then the usual reader says what is wrong
+            try:
+                summaries = summarise(options.files, on_read)
+            except LogError as error:
+                return [([str(path) for path in options.files], error)]
             is_long = sum(summary.events for _, summary in summaries) > most.max_events
             if is_long or not options.json:  # JSON has timestamps, as far as there are limits
                 return [*summaries]
