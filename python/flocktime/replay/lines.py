@@ -308,14 +308,14 @@ class _Edges(Lines):
         evidence.include(self._odd, {str(number): name for number, name in named.items()})
         for number, counts in sorted(processes.items()):
             evidence.count(named[number], "", counts)
-        for (cause, effect), sample in samples.items():
+        for (cause, effect), sample in sorted(samples.items()):
             evidence.add_edges(named[cause], named[effect], sample)
         for (_, address), name in names.items():
             if name in evidence.processes:
                 evidence.processes[name].clock = clock_at(address)
         found = Summary("OTLP", sorted(names.values()), self._events + events, names=names, evidence=evidence)
         differences: dict[tuple[str, str], Differences] = {}
-        for (cause, effect, kind), (smallest_us, (count, earlier, *beyond)) in self._tallies.items():
+        for (cause, effect, kind), (smallest_us, (count, earlier, *beyond)) in sorted(self._tallies.items()):
             pair = named[cause], named[effect]
             known = differences.setdefault(pair, Differences(smallest_us))
             unit_ns = max(evidence.processes[process].resolution_ns for process in pair)
