@@ -22,10 +22,10 @@ HIDDEN: Final = 0.1
 TOGETHER: Final = 0.5
 ENOUGH: Final = 100
 
-_LEGEND: Final = (
-    "Times are in ms. slowest: of the calls at once; expected: if they were independent; "
-    "cost: of calls slower than p50."
-)
+_LEGEND: Final = """\
+Times are in ms. slowest: the average of the slowest of the calls at once.
+expected: what slowest would be if these calls were independent.
+cost: how much less a request would wait if no call took longer than p50."""
 _REMARKS: Final = {
     "hidden": "Slow calls from {} cost nothing: the caller waits for another service at the same time.",
     "slow together": "Calls from {} are slow together: look for a cause that they share.",
