@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import copy
-import doctest
 import pickle
 from typing import TYPE_CHECKING
 
 import pytest
 
-from flocktime import replay as package
-from flocktime.replay import LogError, formats, read_log, replay
+from flocktime.replay import LogError, read_log, replay
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -73,11 +71,3 @@ def test_an_error_survives_a_process_pool() -> None:
     assert str(error) == "line 3: event 1 of 'a' is in the log twice: also on line 1"
     for twin in (copy.copy(error), pickle.loads(pickle.dumps(error))):
         assert (twin.line, twin.reason, str(twin)) == (3, error.reason, str(error))
-
-
-@pytest.mark.parametrize("module", [package, formats], ids=lambda module: module.__name__)
-def test_the_examples_in_docstrings_run(module: object) -> None:
-    """Every example gives the result that it shows."""
-    results = doctest.testmod(module)  # type: ignore[arg-type]
-    assert results.attempted > 0
-    assert results.failed == 0

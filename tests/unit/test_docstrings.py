@@ -6,8 +6,9 @@ import doctest
 import importlib
 import inspect
 import re
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from datetime import timedelta
+from pathlib import Path
 
 import pytest
 
@@ -55,40 +56,21 @@ def test_a_host_page_has_all_options_of_a_clock() -> None:
     assert missing == {"node", "last", "epoch"}
 
 
-@pytest.mark.parametrize(
-    "name",
-    [
-        "flocktime.flock.flock",
-        "flocktime.flock.keys",
-        "flocktime.integrations.aiohttp",
-        "flocktime.integrations.asgi",
-        "flocktime.integrations.celery",
-        "flocktime.integrations.headers",
-        "flocktime.integrations.logging",
-        "flocktime.integrations.opentelemetry",
-        "flocktime.integrations.prometheus",
-        "flocktime.integrations.psycopg",
-        "flocktime.integrations.requests",
-        "flocktime.integrations.sqlalchemy",
-        "flocktime.integrations.wsgi",
-        "flocktime.order.causal_buffer",
-        "flocktime.order.in_order",
-        "flocktime.order.in_order_async",
-        "flocktime.order.progress",
-        "flocktime.order.version_vector",
-        "flocktime.simulation.running",
-        "flocktime.stream.folds",
-        "flocktime.stream.query",
-        "flocktime.stream.run",
-        "flocktime.stream.triggers",
-        "flocktime.stream.windows",
-        "flocktime.testing.strategies",
-    ],
-)
-def test_the_examples_of_modules_run(name: str) -> None:
+def modules_with_examples() -> Iterator[str]:
+    """All modules that have examples, except those of the classes above."""
+    package = Path(flocktime.__file__).parent
+    for path in sorted(package.rglob("*.py")):
+        parts = path.relative_to(package).with_suffix("").parts
+        if not parts[0].startswith("_") and ">>> " in path.read_text(encoding="utf-8"):
+            yield ".".join(("flocktime", *parts)).removesuffix(".__init__")
+
+
+@pytest.mark.parametrize("name", list(modules_with_examples()))
+def test_the_examples_of_modules_run(name: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """Each example prints what it shows."""
-    if flocktime.BACKEND == "pure" and ("flock." in name or "simulation" in name):
+    if flocktime.BACKEND == "pure" and name.split(".")[1] in {"flock", "simulation", "web"}:
         pytest.skip("the pure-Python backend has no flocks")
+    monkeypatch.chdir(tmp_path)
     result = doctest.testmod(importlib.import_module(name))
     assert result.attempted > 0
     assert result.failed == 0
