@@ -4,7 +4,8 @@ from __future__ import annotations
 
 import json
 from base64 import b64encode, urlsafe_b64encode
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+from contextlib import suppress
 from datetime import UTC, datetime
 from typing import Any
 
@@ -336,6 +337,29 @@ def test_other_forms_of_spans(row: Callable[..., Row]) -> None:
     move(moved.value, 50_003)
     assert content(recorded(json.dumps(document))) == content(result.recording)
     assert "110003" in json.dumps(moved.value)
+
+
+def with_one_value_replaced(value: Any, odd: Any) -> Iterator[Any]:
+    """Copies of a JSON value, one for each place in it, with another value at that place."""
+    yield odd
+    if isinstance(value, dict):
+        for name, inner in value.items():
+            yield from (value | {name: each} for each in with_one_value_replaced(inner, odd))
+    elif isinstance(value, list) and value:
+        yield from ([*value[:-1], each] for each in with_one_value_replaced(value[-1], odd))
+
+
+@pytest.mark.parametrize("odd", [None, True, 5, 1.5, "x", [], [5], [[]], {}, {"x": []}], ids=json.dumps)
+def test_a_value_of_any_type_at_any_place(odd: Any) -> None:
+    """Neither reading a document nor moving its spans raises another error than a ``LogError``."""
+    calls = CALLS[:3]
+    for document in ([zipkin(call) for call in calls], otlp(calls), jaeger(calls), list(map(in_elasticsearch, calls))):
+        for text in map(json.dumps, with_one_value_replaced(document, odd)):
+            with suppress(LogError):
+                replay(recorded(text))
+                for place in places(json.loads(text)):
+                    if isinstance(place.value, dict):
+                        move(place.value, 5)
 
 
 def test_times_in_milliseconds() -> None:

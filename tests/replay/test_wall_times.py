@@ -135,6 +135,7 @@ def test_the_time_is_at_the_same_place_in_all_lines() -> None:
     [
         ("2026-13-01 00:00:00", "the date or time does not exist: '2026-13-01 00:00:00'"),
         ("2016-12-31 23:59:60", "the date or time does not exist"),  # a leap second
+        ("2026-01-01 00:00:00 +2500", "the date or time does not exist"),
         ("1/1/2026 13:00:00 PM", "the date or time does not exist"),
         ("0001-01-01T00:00:00Z", "a time must be from 1970 to 2112, not"),
         ("2113-01-01 00:00:00", "a time must be from 1970 to 2112, not"),
