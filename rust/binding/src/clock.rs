@@ -5,8 +5,9 @@ use std::time::Duration;
 
 use flocktime_core::layout::{HORIZON, MAX_BATCH, MAX_EPOCH};
 use flocktime_core::merge::{OnCollision, Policies};
-use flocktime_core::{Clock, ClockError, Config, Stats, TimeSource, Timestamp};
+use flocktime_core::{Clock, ClockError, Config, Stats, Timestamp};
 use flocktime_os::host_page::{HostPage, OnExpiry};
+use flocktime_os::kernel_clock;
 use flocktime_os::random::fresh_node;
 use flocktime_os::sys::set_timer_slack;
 use pyo3::exceptions::PyValueError;
@@ -17,11 +18,11 @@ use pyo3::types::{PyDelta, PyDict, PyList, PyString, PyTuple, PyType};
 use crate::convert::{
     Argument, Options, checked, checked_bool, checked_int, choice, delta, field, file_path, on_drift, seconds_us,
 };
-use crate::error_bound::ErrorBoundProvider;
+use crate::error_bound::{bounded_reading, clockbound};
 use crate::errors::{error, invalid, no_timestamp, refusal, shown, wrong_type};
 use crate::host_page;
 use crate::lazy_object::imported;
-use crate::source::Source;
+use crate::source::{PythonSource, Source};
 use crate::stamp_object::stamp;
 use crate::timestamp::PyTimestamp;
 
@@ -33,8 +34,8 @@ pub(crate) struct PyClock {
     name: Option<Py<PyString>>,
     /// The host page that holds the state, if one does.
     pub(crate) page: Option<Arc<HostPage>>,
-    /// Knows the error bound of the OS clock.
-    bound_provider: ErrorBoundProvider,
+    /// The daemon that knows the error bound of the OS clock; `None`: the kernel.
+    clockbound: Option<PythonSource>,
 }
 
 impl PyClock {
@@ -73,12 +74,12 @@ impl PyClock {
         let node = options.take("node")?.optional().map(|node| node_id(&node)).transpose()?;
         let policies = policies(&options)?;
         let source = Source::from_python(options.take("source")?.optional().as_ref())?;
-        let bound_provider = ErrorBoundProvider::from_python(options.take("clockbound")?.optional().as_ref(), &source)?;
+        let clockbound = options.take("clockbound")?.optional().map(|path| clockbound(&path, &source)).transpose()?;
         let epoch = options.take("epoch")?.or(0, |epoch| field("epoch", epoch, MAX_EPOCH.into()))? as u16;
         let last = options.take("last")?.optional().map(|last| start(&last)).transpose()?;
         options.finish("Clock")?;
         let config = Config { node, policies, last, epoch, ..Config::new(fresh_node) };
-        Ok(Self { clock: Arc::new(Clock::new(source, config)), name, page: None, bound_provider })
+        Ok(Self { clock: Arc::new(Clock::new(source, config)), name, page: None, clockbound })
     }
 
     #[doc = doc!(Clock.open)]
@@ -96,14 +97,13 @@ impl PyClock {
         let on_expiry = options.take("on_expiry")?.or(OnExpiry::Block, host_page::on_expiry)?;
         let config = Config { policies: policies(&options)?, ..Config::new(fresh_node) };
         let source = options.take("source")?.optional();
-        let clockbound = options.take("clockbound")?.optional();
-        let bound_provider =
-            ErrorBoundProvider::from_python(clockbound.as_ref(), &Source::from_python(source.as_ref())?)?;
+        let base = Source::from_python(source.as_ref())?;
+        let clockbound = options.take("clockbound")?.optional().map(|path| clockbound(&path, &base)).transpose()?;
         options.finish("Clock.open")?;
         let (page, source) = host_page::open(class.py(), &path, lease, source.as_ref())?;
         let place = Arc::new(host_page::DetachedWaits::new(Arc::clone(&page), on_expiry));
         let clock = Clock::sharing(place, source, config);
-        Ok(Self { clock: Arc::new(clock), name, page: Some(page), bound_provider })
+        Ok(Self { clock: Arc::new(clock), name, page: Some(page), clockbound })
     }
 
     #[doc = doc!(Clock.now)]
@@ -155,7 +155,7 @@ impl PyClock {
 
     #[doc = doc!(Clock._bounded_reading)]
     fn _bounded_reading(&self, py: Python<'_>) -> PyResult<Reading> {
-        let reading = self.clock.source().bounded_reading_by(&self.bound_provider);
+        let reading = bounded_reading(self.clock.source(), self.clockbound.as_ref());
         let reading = reading.map_err(|failed| self.refused(py, failed.into()))?;
         Ok((reading.wall_ns, reading.bound.map(|bound| (bound.error_ns, bound.holdover, bound.source.name()))))
     }
@@ -167,7 +167,7 @@ impl PyClock {
 
     #[doc = doc!(Clock._is_refused)]
     fn _is_refused(&self) -> bool {
-        self.bound_provider.is_refused(self.clock.source())
+        self.clockbound.is_none() && self.clock.source().is_on_os_clock() && kernel_clock::is_refused()
     }
 
     #[doc = doc!(Clock._set_timer_slack)]

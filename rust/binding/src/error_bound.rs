@@ -1,40 +1,60 @@
-//! [`ErrorBoundProvider`]: the error bound of the operating system's clock.
+//! Readings of a clock's source with their error bounds.
 
 use flocktime_core::{BoundSource, BoundedReading, ErrorBound, OsSource, SourceFailed, TimeSource};
 use flocktime_os::kernel_clock;
 use pyo3::prelude::*;
+use pyo3::types::PyInt;
 
+use crate::errors::source_error;
 use crate::lazy_object::imported;
-use crate::source::{PythonSource, Source};
+use crate::source::{PythonSource, Source, wall_ns};
 
-/// Gives the error bound of the operating system's clock: `flocktime._common.clockbound.ClockBound`, or the kernel.
-#[derive(Default)]
-pub(crate) struct ErrorBoundProvider(Option<PythonSource>);
+/// The `flocktime._common.clockbound.ClockBound` that reads the file of a daemon.
+pub(crate) fn clockbound(path: &Bound<'_, PyAny>, source: &Source) -> PyResult<PythonSource> {
+    let class = imported!(path.py(), "flocktime._common.clockbound", "ClockBound")?;
+    Ok(PythonSource(class.call1((path, source.is_on_os_clock()))?.unbind()))
+}
 
-impl ErrorBoundProvider {
-    /// `path`: the file of a `ClockBound` daemon; `None`: the kernel.
-    pub(crate) fn from_python(path: Option<&Bound<'_, PyAny>>, source: &Source) -> PyResult<Self> {
-        let Some(path) = path else { return Ok(Self::default()) };
-        let class = imported!(path.py(), "flocktime._common.clockbound", "ClockBound")?;
-        Ok(Self(Some(PythonSource(class.call1((path, source.is_on_os_clock()))?.unbind()))))
+/// The error bound of the operating system's clock comes from `clockbound`, or else from the kernel.
+pub(crate) fn bounded_reading(
+    source: &Source,
+    clockbound: Option<&PythonSource>,
+) -> Result<BoundedReading, SourceFailed> {
+    match source {
+        // A counted reading may be a millisecond behind the latest guidance.
+        Source::Counted(source) => bounded_reading(source.base(), clockbound),
+        Source::Steered(source) => match source.bounded_reading() {
+            Ok(reading) if reading.bound.is_some() => Ok(reading),
+            _ => bounded_reading(source.base(), clockbound),
+        },
+        Source::Os(_) => clockbound.map_or_else(of_kernel, |daemon| daemon.call(of_daemon)),
+        Source::Manual(source) => Ok(source.bounded_reading()),
+        Source::Skewed(source) => source.bounded_reading(),
+        Source::Python(source) => source.call(of_callable),
     }
+}
 
-    /// Reads the operating system's clock with its error bound.
-    pub(crate) fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        let Some(daemon) = &self.0 else {
-            let unbounded = || OsSource.wall_ns().map(BoundedReading::unbounded);
-            return kernel_clock::read().map_or_else(unbounded, |clock| Ok(clock.reading));
-        };
-        daemon.call(|daemon| {
-            let (wall_ns, bound): (_, Option<(_, _, String)>) = daemon.call_method0("bounded_reading")?.extract()?;
-            let bound =
-                bound.map(|(error_ns, holdover, _)| ErrorBound { error_ns, holdover, source: BoundSource::ClockBound });
-            Ok(BoundedReading { wall_ns, bound })
-        })
+fn of_kernel() -> Result<BoundedReading, SourceFailed> {
+    match kernel_clock::read() {
+        Some(clock) => Ok(clock.reading),
+        None => Ok(BoundedReading { wall_ns: OsSource.wall_ns()?, bound: None }),
     }
+}
 
-    /// Whether a clock on this source has no error bound because this process may not ask the kernel.
-    pub(crate) fn is_refused(&self, source: &Source) -> bool {
-        self.0.is_none() && source.is_on_os_clock() && kernel_clock::is_refused()
+fn of_daemon(daemon: &Bound<'_, PyAny>) -> PyResult<BoundedReading> {
+    let (wall_ns, bound): (_, Option<(_, _, String)>) = daemon.call_method0("bounded_reading")?.extract()?;
+    let bound = bound.map(|(error_ns, holdover, _)| ErrorBound { error_ns, holdover, source: BoundSource::ClockBound });
+    Ok(BoundedReading { wall_ns, bound })
+}
+
+fn of_callable(callable: &Bound<'_, PyAny>) -> PyResult<BoundedReading> {
+    let wall_ns = wall_ns(callable)?;
+    let answer = callable.getattr_opt("error_ns")?.map(|error_ns| error_ns.call0()).transpose()?;
+    let Some(answer) = answer.filter(|answer| !answer.is_none()) else {
+        return Ok(BoundedReading { wall_ns, bound: None });
+    };
+    if !answer.is_exact_instance_of::<PyInt>() || answer.lt(0)? {
+        return Err(source_error("error_ns of a time source must return int nanoseconds or None", &answer));
     }
+    Ok(BoundedReading::of_source(wall_ns, Some(answer.extract().unwrap_or(u64::MAX))))
 }

@@ -3,15 +3,14 @@
 use std::sync::{Arc, OnceLock};
 
 use flocktime_core::{
-    BoundSource, BoundedReading, CountedSource, ErrorBound, GuidanceSource, ManualSource, OsSource, Reading,
-    SkewedSource, SourceFailed, SteeredSource, TimeSource,
+    CountedSource, GuidanceSource, ManualSource, OsSource, Reading, SkewedSource, SourceFailed, SteeredSource,
+    TimeSource,
 };
 use flocktime_os::sys::Tsc;
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 use pyo3::types::PyInt;
 
-use crate::error_bound::ErrorBoundProvider;
 use crate::errors::{source_error, wrong_type};
 use crate::source_classes::{PyFlockSource, PyManualSource, PySkewedSource};
 
@@ -70,13 +69,14 @@ impl Source {
         }
     }
 
-    /// A reading with its error bound. `os_clock` gives that of the operating system's clock.
-    pub(crate) fn bounded_reading_by(&self, os_clock: &ErrorBoundProvider) -> Result<BoundedReading, SourceFailed> {
+    /// Whether time passes only when a test says so. Waits then poll.
+    pub(crate) fn is_moved_by_hand(&self) -> bool {
         match self {
-            Self::Counted(source) => source.base().bounded_reading_by(os_clock),
-            Self::Steered(source) => source.bounded_reading_else(|base| base.bounded_reading_by(os_clock)),
-            Self::Os(_) => os_clock.bounded_reading(),
-            Self::Manual(_) | Self::Skewed(_) | Self::Python(_) => self.inner().bounded_reading(),
+            Self::Counted(source) => source.base().is_moved_by_hand(),
+            Self::Steered(source) => source.base().is_moved_by_hand(),
+            Self::Skewed(source) => source.base().is_moved_by_hand(),
+            Self::Manual(_) => true,
+            Self::Os(_) | Self::Python(_) => false,
         }
     }
 
@@ -145,14 +145,6 @@ impl TimeSource for Source {
     fn rereadable(&self) -> bool {
         self.inner().rereadable()
     }
-
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        self.inner().bounded_reading()
-    }
-
-    fn is_moved_by_hand(&self) -> bool {
-        self.inner().is_moved_by_hand()
-    }
 }
 
 /// A callable that returns nanoseconds since 1970. It may have a method `error_ns`, which returns its error bound.
@@ -194,26 +186,10 @@ impl TimeSource for PythonSource {
     fn rereadable(&self) -> bool {
         false
     }
-
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        self.call(|callable| {
-            let wall_ns = wall_ns(callable)?;
-            let answer = callable.getattr_opt("error_ns")?.map(|error_ns| error_ns.call0()).transpose()?;
-            let Some(answer) = answer.filter(|answer| !answer.is_none()) else {
-                return Ok(BoundedReading::unbounded(wall_ns));
-            };
-            if !answer.is_exact_instance_of::<PyInt>() || answer.lt(0)? {
-                return Err(source_error("error_ns of a time source must return int nanoseconds or None", &answer));
-            }
-            let error_ns = answer.extract().unwrap_or(u64::MAX);
-            let bound = ErrorBound { error_ns, holdover: false, source: BoundSource::Source };
-            Ok(BoundedReading { wall_ns, bound: Some(bound) })
-        })
-    }
 }
 
 /// One call. An int beyond 64 bits counts as the nearest one within them, which is far out of range as well.
-fn wall_ns(callable: &Bound<'_, PyAny>) -> PyResult<i64> {
+pub(crate) fn wall_ns(callable: &Bound<'_, PyAny>) -> PyResult<i64> {
     let reading = callable.call0()?;
     if !reading.is_exact_instance_of::<PyInt>() {
         return Err(source_error("a time source must return int nanoseconds", &reading));

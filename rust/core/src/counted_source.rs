@@ -11,7 +11,6 @@
 
 use std::sync::{Arc, Mutex};
 
-use crate::interval::BoundedReading;
 use crate::layout::MAX_PHYSICAL;
 use crate::seq_latch::SeqLatch;
 use crate::sync::{AtomicU64, Ordering, try_lock};
@@ -278,14 +277,5 @@ impl<S: TimeSource, C: Counter> TimeSource for CountedSource<S, C> {
 
     fn rereadable(&self) -> bool {
         self.0.base.rereadable()
-    }
-
-    /// Reads the base, because a counted reading may be a millisecond behind the latest guidance.
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        self.0.base.bounded_reading()
-    }
-
-    fn is_moved_by_hand(&self) -> bool {
-        self.0.base.is_moved_by_hand()
     }
 }

@@ -50,9 +50,10 @@ pub struct BoundedReading {
 }
 
 impl BoundedReading {
-    /// A reading without a known error bound.
-    pub const fn unbounded(wall_ns: i64) -> Self {
-        Self { wall_ns, bound: None }
+    /// A reading with the error bound that its source states; `None`: unknown.
+    pub fn of_source(wall_ns: i64, error_ns: Option<u64>) -> Self {
+        let bound = error_ns.map(|error_ns| ErrorBound { error_ns, holdover: false, source: BoundSource::Source });
+        Self { wall_ns, bound }
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use crate::interval::BoundedReading;
 use crate::seq_latch::SeqLatch;
 use crate::sync::snooze;
-use crate::time_source::{SourceFailed, TimeSource, bounded_by_source};
+use crate::time_source::{SourceFailed, TimeSource};
 
 /// A source with a simulated error: a constant offset, a rate error that accumulates from its creation, and changes while it
 /// runs. The raw counter has the rate error too. Monotonic time is that of the base source.
@@ -62,6 +62,11 @@ impl<S: TimeSource> SkewedSource<S> {
         let (start_wall_ns, start_raw_ns) = (base.wall_ns()?, base.raw_ns());
         let state = Arc::new(SeqLatch::new(State::default().to_words()));
         Ok(Self { base, offset_ns, ppm, start_wall_ns, start_raw_ns, state })
+    }
+
+    /// The source without the error.
+    pub fn base(&self) -> &S {
+        &self.base
     }
 
     /// The constant offset in nanoseconds.
@@ -131,6 +136,18 @@ impl<S: TimeSource> SkewedSource<S> {
         self.change(|state| state.error_ns = error_ns);
     }
 
+    /// A reading with the error bound that was set.
+    ///
+    /// # Errors
+    ///
+    /// [`SourceFailed`] if the base cannot be read.
+    pub fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
+        self.state.read(|words| {
+            let state = State::from_words(words);
+            Ok(BoundedReading::of_source(self.shown_wall_ns(state)?, state.error_ns))
+        })
+    }
+
     /// Whether the source stands still.
     pub fn is_frozen(&self) -> bool {
         self.state.read(State::from_words).held_ns.is_some()
@@ -186,16 +203,5 @@ impl<S: TimeSource> TimeSource for SkewedSource<S> {
 
     fn rereadable(&self) -> bool {
         self.base.rereadable()
-    }
-
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        self.state.read(|words| {
-            let state = State::from_words(words);
-            Ok(bounded_by_source(self.shown_wall_ns(state)?, state.error_ns))
-        })
-    }
-
-    fn is_moved_by_hand(&self) -> bool {
-        self.base.is_moved_by_hand()
     }
 }

@@ -180,21 +180,18 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> SteeredSource<S, G> {
         &self.base
     }
 
-    /// A reading with the flock's error bound. Where the flock has none, `base` gives the reading.
+    /// A reading with the flock's error bound. Where the flock has none, it is a reading of the base without a bound.
     ///
     /// # Errors
     ///
     /// As [`TimeSource::wall_ns`].
-    pub fn bounded_reading_else(
-        &self,
-        base: impl FnOnce(&S) -> Result<BoundedReading, SourceFailed>,
-    ) -> Result<BoundedReading, SourceFailed> {
+    pub fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
         if let Ok(Some((guidance, raw_ns))) = self.steering.guidance(&self.base)
             && let Some(bound) = guidance.bound_at(raw_ns)
         {
             return Ok(BoundedReading { wall_ns: guidance.discipline.at(raw_ns), bound: Some(bound) });
         }
-        base(&self.base)
+        Ok(BoundedReading { wall_ns: self.base.wall_ns()?, bound: None })
     }
 }
 
@@ -237,13 +234,5 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> TimeSource for SteeredSource<S, 
 
     fn rereadable(&self) -> bool {
         self.base.rereadable()
-    }
-
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        self.bounded_reading_else(S::bounded_reading)
-    }
-
-    fn is_moved_by_hand(&self) -> bool {
-        self.base.is_moved_by_hand()
     }
 }

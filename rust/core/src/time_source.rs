@@ -2,7 +2,9 @@
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
-use crate::interval::{BoundSource, BoundedReading, ErrorBound};
+use rustix::time::{ClockId, clock_gettime};
+
+use crate::interval::BoundedReading;
 
 /// Why a source could not be read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -77,20 +79,6 @@ pub trait TimeSource: Send + Sync {
     fn rereadable(&self) -> bool {
         true
     }
-
-    /// A reading with its error bound. Most sources do not know the bound.
-    ///
-    /// # Errors
-    ///
-    /// As [`TimeSource::wall_ns`].
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        self.wall_ns().map(BoundedReading::unbounded)
-    }
-
-    /// Whether time passes only when a test says so. Waits then poll.
-    fn is_moved_by_hand(&self) -> bool {
-        false
-    }
 }
 
 /// The wall clock and the monotonic clocks of the operating system.
@@ -100,24 +88,24 @@ pub struct OsSource;
 impl TimeSource for OsSource {
     #[inline]
     fn wall_ns(&self) -> Result<i64, SourceFailed> {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
+        let time = clock_gettime(ClockId::Realtime);
         Ok(time.tv_sec.saturating_mul(1_000_000_000).saturating_add(time.tv_nsec))
     }
 
     #[inline]
     fn wall_us(&self) -> Result<i64, SourceFailed> {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::Realtime);
+        let time = clock_gettime(ClockId::Realtime);
         Ok(time.tv_sec.wrapping_mul(1_000_000).wrapping_add(time.tv_nsec / 1000))
     }
 
     fn monotonic_ns(&self) -> u64 {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::Monotonic);
+        let time = clock_gettime(ClockId::Monotonic);
         time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
     }
 
     #[cfg(any(target_os = "linux", target_os = "android"))]
     fn raw_ns(&self) -> u64 {
-        let time = rustix::time::clock_gettime(rustix::time::ClockId::MonotonicRaw);
+        let time = clock_gettime(ClockId::MonotonicRaw);
         time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
     }
 
@@ -197,6 +185,12 @@ impl ManualSource {
         self.state().error_ns = error_ns;
     }
 
+    /// A reading with the error bound that was set.
+    pub fn bounded_reading(&self) -> BoundedReading {
+        let state = self.state();
+        BoundedReading::of_source(state.held_ns.unwrap_or(state.wall_ns), state.error_ns)
+    }
+
     /// Whether the readings stand still.
     pub fn is_paused(&self) -> bool {
         self.state().held_ns.is_some()
@@ -212,19 +206,4 @@ impl TimeSource for ManualSource {
     fn monotonic_ns(&self) -> u64 {
         self.state().monotonic_ns
     }
-
-    fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        let state = self.state();
-        Ok(bounded_by_source(state.held_ns.unwrap_or(state.wall_ns), state.error_ns))
-    }
-
-    fn is_moved_by_hand(&self) -> bool {
-        true
-    }
-}
-
-/// A reading of a source that knows its own error bound.
-pub(crate) fn bounded_by_source(wall_ns: i64, error_ns: Option<u64>) -> BoundedReading {
-    let bound = error_ns.map(|error_ns| ErrorBound { error_ns, holdover: false, source: BoundSource::Source });
-    BoundedReading { wall_ns, bound }
 }

@@ -157,7 +157,7 @@ fn readings_never_mix_two_guidances() {
 }
 
 /// An error bound grows by the slews and by the possible drift. The source has it while guidance with an error bound is in force, and
-/// otherwise that of its base.
+/// otherwise none.
 #[test]
 fn bounds_grow_with_age() {
     let _lock = one_at_a_time();
@@ -169,12 +169,11 @@ fn bounds_grow_with_age() {
     assert_eq!(error_ns(3_000_000_000), Some((100_000_000 + 600_000 + 1_000, true)), "slews end after two seconds");
     let begun = Guidance { discipline: Discipline { h0_ns: 5, ..bounded.discipline }, ..bounded };
     assert_eq!(begun.bound_at(4), None, "H went back");
-    assert_eq!(source.bounded_reading(), Ok(BoundedReading::unbounded(base.wall_ns().unwrap())));
+    assert_eq!(source.bounded_reading(), Ok(BoundedReading { wall_ns: base.wall_ns().unwrap(), bound: None }));
     assert!(steering.publish(&bounded));
     assert_eq!(source.bounded_reading(), Ok(BoundedReading { wall_ns: FLOCK_NS, bound: bounded.bound_at(0) }));
-    base.set_error_bound(Some(7));
     for without in [Guidance { error_ns: None, ..bounded }, Guidance { in_force: false, ..bounded }] {
         assert!(steering.publish(&without));
-        assert_eq!(source.bounded_reading(), base.bounded_reading(), "that of the base");
+        assert_eq!(source.bounded_reading(), Ok(base.bounded_reading()), "the time of the base, without a bound");
     }
 }
