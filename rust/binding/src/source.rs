@@ -18,7 +18,7 @@ use crate::source_classes::{PyFlockSource, PyManualSource, PySkewedSource};
 #[derive(Clone)]
 pub(crate) enum Source {
     /// Another source, read once a millisecond, and the processor's counter in between.
-    Counted(CountedSource<Source, Tsc>),
+    Counted(Arc<CountedSource<Source, Tsc>>),
     Os(OsSource),
     /// The time of a flock, and a base until the flock has synchronised.
     Steered(Arc<SteeredSource<Source, dyn GuidanceSource>>),
@@ -54,7 +54,7 @@ impl Source {
     /// The same time, read through the processor's counter if that can be trusted.
     fn counted(self) -> Self {
         match Tsc::trusted() {
-            Some(counter) => Self::Counted(CountedSource::new(self, counter)),
+            Some(counter) => Self::Counted(Arc::new(CountedSource::new(self, counter))),
             None => self,
         }
     }
@@ -87,7 +87,7 @@ impl Source {
 
     fn inner(&self) -> &dyn TimeSource {
         match self {
-            Self::Counted(source) => source,
+            Self::Counted(source) => &**source,
             Self::Os(source) => source,
             Self::Steered(source) => &**source,
             Self::Manual(source) => source,

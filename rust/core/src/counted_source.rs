@@ -9,7 +9,7 @@
 //! from +500 to −500 ppm, which is the most in a synchronised flock, and 0.1 ms for one from +5 to −5 %, which can happen
 //! before.
 
-use std::sync::{Arc, Mutex};
+use std::sync::Mutex;
 
 use crate::layout::MAX_PHYSICAL;
 use crate::seq_latch::SeqLatch;
@@ -58,21 +58,12 @@ pub trait Counter: Send + Sync {
 /// A reading differs from that of `base` by a microsecond at most, plus any step or new guidance of `base` within the last
 /// millisecond. While the counter is not calibrated, and after it has failed too often, each reading comes from `base`.
 ///
-/// Clones share one calibration. Any thread may read at any time. If the record is too old, one thread renews it, and the
-/// others read `base` meanwhile. A forked child uses its parent's record for up to a millisecond.
-#[derive(Debug)]
-pub struct CountedSource<S, C>(Arc<Shared<S, C>>);
-
-impl<S, C> Clone for CountedSource<S, C> {
-    fn clone(&self) -> Self {
-        Self(Arc::clone(&self.0))
-    }
-}
-
-/// On cache lines of its own, because every timestamp reads it, and every timestamp writes the clock's state.
+/// Any thread may read at any time. If the record is too old, one thread renews it, and the others read `base` meanwhile. A
+/// forked child uses its parent's record for up to a millisecond.
+// On cache lines of its own, because every timestamp reads it, and every timestamp writes the clock's state.
 #[derive(Debug)]
 #[repr(align(128))]
-struct Shared<S, C> {
+pub struct CountedSource<S, C> {
     base: S,
     counter: C,
     /// The record that readings are counted from.
@@ -118,27 +109,19 @@ struct Instant {
 impl<S: TimeSource, C: Counter> CountedSource<S, C> {
     /// A source over `base`. It uses the counter after the first calibration, a hundredth of a second later.
     pub fn new(base: S, counter: C) -> Self {
-        Self(Arc::new(Shared {
-            base,
-            counter,
-            record: SeqLatch::new(NEVER),
-            rate: AtomicU64::new(0),
-            calibration: Mutex::default(),
-        }))
+        Self { base, counter, record: SeqLatch::new(NEVER), rate: AtomicU64::new(0), calibration: Mutex::default() }
     }
 
     /// The source that is read every millisecond.
     pub fn base(&self) -> &S {
-        &self.0.base
+        &self.base
     }
 
     /// Whether the counter is calibrated and in use.
     pub fn is_counting(&self) -> bool {
-        self.0.rate.load(Ordering::Relaxed) > 0
+        self.rate.load(Ordering::Relaxed) > 0
     }
-}
 
-impl<S: TimeSource, C: Counter> Shared<S, C> {
     /// Microseconds with [`WALL_POINT`] binary places, or `None` if the record is too old.
     #[inline(always)]
     #[allow(clippy::inline_always, reason = "the hot path")]
@@ -188,8 +171,7 @@ impl<S: TimeSource, C: Counter> Shared<S, C> {
             return;
         }
         if let Some(begun) = calibration.begun {
-            let counting = self.rate.load(Ordering::Relaxed) > 0;
-            let wait_ns = if counting { CALIBRATION_NS } else { FIRST_CALIBRATION_NS };
+            let wait_ns = if self.is_counting() { CALIBRATION_NS } else { FIRST_CALIBRATION_NS };
             // If steady time went back, the oscillator was set back, and the calibration is due at once.
             if self.base.steady_ns().checked_sub(begun.steady_ns).is_some_and(|elapsed| elapsed < wait_ns) {
                 return;
@@ -240,42 +222,42 @@ fn elapsed_ns(rate: u64, ticks: u64) -> u64 {
 
 impl<S: TimeSource, C: Counter> TimeSource for CountedSource<S, C> {
     fn wall_ns(&self) -> Result<i64, SourceFailed> {
-        match self.0.counted() {
+        match self.counted() {
             Some(wall) => Ok(((i128::from(wall) * 1000) >> WALL_POINT) as i64),
-            None => self.0.reread(),
+            None => self.reread(),
         }
     }
 
     #[inline]
     fn wall_us(&self) -> Result<i64, SourceFailed> {
-        match self.0.counted() {
+        match self.counted() {
             Some(wall) => Ok(wall >> WALL_POINT),
-            None => Ok(self.0.reread()?.div_euclid(1000)),
+            None => Ok(self.reread()?.div_euclid(1000)),
         }
     }
 
     fn monotonic_ns(&self) -> u64 {
-        self.0.base.monotonic_ns()
+        self.base.monotonic_ns()
     }
 
     fn raw_ns(&self) -> u64 {
-        self.0.base.raw_ns()
+        self.base.raw_ns()
     }
 
     fn reading(&self) -> Result<Reading, SourceFailed> {
-        self.0.base.reading()
+        self.base.reading()
     }
 
     fn steady_ns(&self) -> u64 {
-        self.0.base.steady_ns()
+        self.base.steady_ns()
     }
 
     #[inline]
     fn max_drift_us(&self, configured: Option<u64>) -> Option<u64> {
-        self.0.base.max_drift_us(configured)
+        self.base.max_drift_us(configured)
     }
 
     fn rereadable(&self) -> bool {
-        self.0.base.rereadable()
+        self.base.rereadable()
     }
 }

@@ -163,12 +163,6 @@ pub struct SteeredSource<S, G: ?Sized = Steering> {
     steering: Arc<G>,
 }
 
-impl<S: Clone, G: ?Sized> Clone for SteeredSource<S, G> {
-    fn clone(&self) -> Self {
-        Self { base: self.base.clone(), steering: Arc::clone(&self.steering) }
-    }
-}
-
 impl<S: TimeSource, G: GuidanceSource + ?Sized> SteeredSource<S, G> {
     /// Follows `steering`, and `base` while no guidance is in force.
     pub fn new(base: S, steering: Arc<G>) -> Self {

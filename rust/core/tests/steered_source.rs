@@ -87,8 +87,8 @@ fn clocks_can_refuse_until_the_flock_is_ready() {
 #[test]
 fn the_flock_lowers_the_drift_limit() {
     let _lock = one_at_a_time();
-    let (_, steering, source) = steered();
-    let clock = Clock::new(source.clone(), Config::new(|| 1));
+    let (base, steering, source) = steered();
+    let clock = Clock::new(SteeredSource::new(base, Arc::clone(&steering)), Config::new(|| 1));
     let policies = Policies { max_drift_us: None, ..Policies::default() };
     let boundless = Clock::new(source, Config { policies, ..Config::new(|| 2) });
     for (limit_us, in_force) in [(None, 500_000), (Some(5_000), 5_000), (Some(0), 0), (Some(900_000), 500_000)] {
