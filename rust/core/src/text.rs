@@ -2,6 +2,7 @@
 
 use core::fmt;
 use core::ops::Range;
+use core::str::FromStr;
 
 use jiff::civil::{Date, DateTime, Time};
 
@@ -13,36 +14,63 @@ use crate::layout::{MAX_EPOCH, MAX_LOGICAL, MAX_PHYSICAL};
 const TEMPLATE: &[u8] = b"ddddd_dddd-dd-ddTdd:dd:dd.ddddddZ_dddd_xxxxxxxxxxxx";
 const WIDTH: usize = TEMPLATE.len();
 
-pub(crate) fn render(ts: Timestamp, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-    let instant = jiff::Timestamp::from_microsecond(ts.physical_us() as i64).map_err(|_| fmt::Error)?;
-    write!(f, "{:05}_{instant:.6}_{:04}_{:012x}", ts.epoch(), ts.logical(), ts.node())
+impl fmt::Display for Timestamp {
+    /// Writes epoch, wall time, logical counter and node as `00000_2026-11-23T01:57:54.123456Z_0000_00000000002a`.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let instant = jiff::Timestamp::from_microsecond(self.physical_us() as i64).map_err(|_| fmt::Error)?;
+        write!(f, "{:05}_{instant:.6}_{:04}_{:012x}", self.epoch(), self.logical(), self.node())
+    }
 }
 
-pub(crate) fn parse_hex(text: &str) -> Result<u128, InvalidTimestamp> {
-    if text.chars().count() != 32 {
-        return Err(InvalidTimestamp::new("hex", "must be 32 characters long", None));
+impl FromStr for Timestamp {
+    type Err = InvalidTimestamp;
+
+    fn from_str(text: &str) -> Result<Self, InvalidTimestamp> {
+        check_length("str", text, WIDTH)?;
+        parse("str", text, 0)
     }
-    text.chars().enumerate().try_fold(0, |value, (position, c)| match c {
-        '0'..='9' | 'a'..='f' => Ok(value << 4 | u128::from(c.to_digit(16).unwrap_or(0))),
-        _ => Err(InvalidTimestamp::new("hex", "expected a lower-case hexadecimal digit", Some(position))),
-    })
 }
 
-pub(crate) fn parse_str(text: &str) -> Result<Timestamp, InvalidTimestamp> {
-    if text.chars().count() != WIDTH {
-        return Err(InvalidTimestamp::new("str", format!("must be {WIDTH} characters long"), None));
+impl Timestamp {
+    /// 32 lower-case hexadecimal digits.
+    pub fn to_hex(self) -> String {
+        format!("{:032x}", self.to_u128())
     }
-    parse("str", text, 0)
+
+    /// The inverse of [`Timestamp::to_hex`].
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidTimestamp`] for another length, or for any other character, with its position.
+    pub fn from_hex(text: &str) -> Result<Self, InvalidTimestamp> {
+        check_length("hex", text, 32)?;
+        let bits = text.chars().enumerate().try_fold(0, |value, (position, c)| match c {
+            '0'..='9' | 'a'..='f' => Ok(value << 4 | u128::from(c.to_digit(16).unwrap_or(0))),
+            _ => Err(InvalidTimestamp::new("hex", "expected a lower-case hexadecimal digit", Some(position))),
+        });
+        bits.map(Self::from_u128)
+    }
+
+    /// Reads a JSON string, quotes included, that holds the form of [`fmt::Display`].
+    ///
+    /// # Errors
+    ///
+    /// [`InvalidTimestamp`] with the position of the first wrong character.
+    pub fn from_json(text: &str) -> Result<Self, InvalidTimestamp> {
+        check_length("json", text, WIDTH + 2)?;
+        let expected = |position| InvalidTimestamp::new("json", "expected '\"'", Some(position));
+        let inner = text.strip_prefix('"').ok_or_else(|| expected(0))?;
+        let inner = inner.strip_suffix('"').ok_or_else(|| expected(WIDTH + 1))?;
+        parse("json", inner, 1)
+    }
 }
 
-pub(crate) fn parse_json(text: &str) -> Result<Timestamp, InvalidTimestamp> {
-    if text.chars().count() != WIDTH + 2 {
-        return Err(InvalidTimestamp::new("json", format!("must be {} characters long", WIDTH + 2), None));
+#[inline]
+fn check_length(form: &'static str, text: &str, characters: usize) -> Result<(), InvalidTimestamp> {
+    if text.chars().count() != characters {
+        return Err(InvalidTimestamp::new(form, format!("must be {characters} characters long"), None));
     }
-    let expected = |position| InvalidTimestamp::new("json", "expected '\"'", Some(position));
-    let inner = text.strip_prefix('"').ok_or_else(|| expected(0))?;
-    let inner = inner.strip_suffix('"').ok_or_else(|| expected(WIDTH + 1))?;
-    parse("json", inner, 1)
+    Ok(())
 }
 
 /// Reads a text with as many characters as the template. `offset` is its position in a longer text, for error messages.

@@ -1,10 +1,9 @@
 //! [`Timestamp`]: 128 bits, one integer, one total order.
 
-use core::{fmt, str::FromStr};
+use core::fmt;
 
 use crate::error::InvalidTimestamp;
 use crate::layout::{EPOCH_SHIFT, LOGICAL_SHIFT, MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, NODE_MASK, PHYSICAL_SHIFT};
-use crate::{text, uuid7};
 
 /// A hybrid logical timestamp: epoch, physical microseconds, logical counter and node, as [`crate::layout`] describes.
 ///
@@ -109,47 +108,6 @@ impl Timestamp {
         Self(u128::from_be_bytes(bytes))
     }
 
-    /// Reads 32 lower-case hexadecimal digits.
-    ///
-    /// # Errors
-    ///
-    /// [`InvalidTimestamp`] for another length, or for any other character, with its position.
-    pub fn from_hex(hex: &str) -> Result<Self, InvalidTimestamp> {
-        text::parse_hex(hex).map(Self)
-    }
-
-    /// The inverse of [`Timestamp::from_hex`].
-    pub fn to_hex(self) -> String {
-        format!("{:032x}", self.to_u128())
-    }
-
-    /// Reads a JSON string, quotes included, that holds the form of [`fmt::Display`].
-    ///
-    /// # Errors
-    ///
-    /// [`InvalidTimestamp`] with the position of the first wrong character.
-    pub fn from_json(json: &str) -> Result<Self, InvalidTimestamp> {
-        text::parse_json(json)
-    }
-
-    /// The bits of a `UUIDv7`. Such UUIDs sort like the timestamps within an epoch.
-    ///
-    /// # Errors
-    ///
-    /// [`InvalidTimestamp`] for an epoch above 15, which a UUID has no room for.
-    pub fn to_uuid(self) -> Result<u128, InvalidTimestamp> {
-        uuid7::pack(self)
-    }
-
-    /// The inverse of [`Timestamp::to_uuid`].
-    ///
-    /// # Errors
-    ///
-    /// [`InvalidTimestamp`] for another version or variant, for an epoch above `max_epoch`, and for bits that no timestamp has.
-    pub fn from_uuid(bits: u128, max_epoch: u16) -> Result<Self, InvalidTimestamp> {
-        uuid7::unpack(bits, max_epoch)
-    }
-
     /// The hash that both backends use. Two multiplications and folds let every bit change the low ones, which hash tables look
     /// at.
     #[inline]
@@ -176,22 +134,6 @@ impl Timestamp {
     #[inline]
     pub(crate) const fn with_node(self, node: u64) -> Self {
         Self(self.without_node() | (node & MAX_NODE) as u128)
-    }
-}
-
-impl fmt::Display for Timestamp {
-    /// Writes epoch, wall time, logical counter and node as `00000_2026-11-23T01:57:54.123456Z_0000_00000000002a`: 51
-    /// characters that sort like timestamps.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        text::render(*self, f)
-    }
-}
-
-impl FromStr for Timestamp {
-    type Err = InvalidTimestamp;
-
-    fn from_str(text: &str) -> Result<Self, InvalidTimestamp> {
-        text::parse_str(text)
     }
 }
 
