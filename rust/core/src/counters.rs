@@ -1,7 +1,6 @@
 //! What a clock counts: refusals, exceptions by policy, jumps of its source, resets and forks. `ClockStats` in
 //! `python/flocktime/_common/stats.py` says what each number means.
 
-use crate::ClockError;
 use crate::merge::PolicyApplied;
 use crate::sync::{AtomicU64, Ordering};
 
@@ -67,20 +66,6 @@ impl Counters {
             PolicyApplied::Ignored => &self.ignored,
             PolicyApplied::Clamped => &self.clamped,
             PolicyApplied::CollisionAdopted => &self.collisions_adopted,
-        });
-    }
-
-    /// Counts a remote timestamp that was refused, and no other error.
-    pub(crate) fn refused(&self, refusal: &ClockError) {
-        count(match refusal {
-            ClockError::Drift { .. } => &self.refused_drift,
-            ClockError::Epoch { .. } => &self.refused_epoch,
-            ClockError::Collision { .. } => &self.refused_collision,
-            ClockError::Forked { .. }
-            | ClockError::Exhausted { .. }
-            | ClockError::Source(_)
-            | ClockError::Unleased { .. }
-            | ClockError::Shared { .. } => return,
         });
     }
 }

@@ -1,12 +1,10 @@
 //! Limits untrusted steps to a higher epoch to one a minute. It works without a lock, which a fork could leave locked in the
 //! child.
 
-use crate::layout::{MAX_EPOCH, NODE_BITS};
-use crate::merge::EpochGate;
 use crate::sync::{AtomicU64, Ordering, advance};
 
 const PAUSE_US: u64 = 60_000_000;
-const TIME_BITS: u32 = NODE_BITS; // 48 bits of microseconds: monotonic time wraps after 8.9 years, compared modulo
+const TIME_BITS: u32 = 48; // of microseconds: monotonic time wraps after 8.9 years, compared modulo
 const TIME_MASK: u64 = (1 << TIME_BITS) - 1;
 
 /// The latest untrusted step: `epoch 16 | monotonic microseconds 48`. Zero means none, because no step leads to epoch 0.
@@ -18,16 +16,9 @@ const TIME_MASK: u64 = (1 << TIME_BITS) - 1;
 pub(crate) struct StepRecord(AtomicU64);
 
 impl StepRecord {
-    /// Which step above `from` is allowed at this monotonic time.
-    pub(crate) fn gate(&self, from: u16, now_ns: u64) -> EpochGate {
-        let record = self.0.load(Ordering::Acquire);
-        if record == 0 || epoch_of(record) == from.wrapping_add(1) {
-            return EpochGate::Step { from };
-        }
-        match PAUSE_US.saturating_sub(elapsed_us(record, now_ns)) {
-            0 => EpochGate::Step { from },
-            wait_us => EpochGate::Shut { from, wait_us },
-        }
+    /// Microseconds until the step to `to` is allowed; zero if it is allowed at this monotonic time.
+    pub(crate) fn wait_us(&self, to: u16, now_ns: u64) -> u64 {
+        wait_us(self.0.load(Ordering::Acquire), to, now_ns)
     }
 
     pub(crate) fn clear(&self) {
@@ -38,21 +29,22 @@ impl StepRecord {
     /// many microseconds are left until the next one.
     pub(crate) fn take(&self, to: u16, now_ns: u64) -> Result<(), u64> {
         let taken = u64::from(to) << TIME_BITS | (now_ns / 1000) & TIME_MASK;
-        let recorded = advance(&self.0, |record| match PAUSE_US.saturating_sub(elapsed_us(record, now_ns)) {
-            _ if record != 0 && epoch_of(record) == to => Ok(record),
-            wait_us if record != 0 && wait_us > 0 => Err(wait_us),
-            _ => Ok(taken),
+        let recorded = advance(&self.0, |record| match wait_us(record, to, now_ns) {
+            0 if epoch_of(record) == to => Ok(record),
+            0 => Ok(taken),
+            wait_us => Err(wait_us),
         });
         recorded.map(drop)
     }
 }
 
 const fn epoch_of(record: u64) -> u16 {
-    (record >> TIME_BITS) as u16 & MAX_EPOCH
+    (record >> TIME_BITS) as u16
 }
 
-const fn elapsed_us(record: u64, now_ns: u64) -> u64 {
-    (now_ns / 1000).wrapping_sub(record & TIME_MASK) & TIME_MASK
+const fn wait_us(record: u64, to: u16, now_ns: u64) -> u64 {
+    let elapsed_us = (now_ns / 1000).wrapping_sub(record & TIME_MASK) & TIME_MASK;
+    if record == 0 || epoch_of(record) == to { 0 } else { PAUSE_US.saturating_sub(elapsed_us) }
 }
 
 #[cfg(all(test, not(loom)))]
@@ -64,7 +56,7 @@ mod tests {
 
     fn taken(to: u16, at_ns: u64) -> StepRecord {
         let record = StepRecord::default();
-        assert_eq!(record.gate(to - 1, at_ns), EpochGate::Step { from: to - 1 });
+        assert_eq!(record.wait_us(to, at_ns), 0);
         assert_eq!(record.take(to, at_ns), Ok(()));
         record
     }
@@ -73,9 +65,9 @@ mod tests {
     #[test]
     fn the_recorded_step_may_be_repeated() {
         let record = taken(5, START);
-        assert_eq!(record.gate(4, START + 30 * SECOND), EpochGate::Step { from: 4 });
+        assert_eq!(record.wait_us(5, START + 30 * SECOND), 0);
         assert_eq!(record.take(5, START + 30 * SECOND), Ok(()));
-        assert_eq!(record.gate(5, START + 60 * SECOND), EpochGate::Step { from: 5 });
+        assert_eq!(record.wait_us(6, START + 60 * SECOND), 0);
     }
 
     /// Times are compared modulo 48 bits.
@@ -83,8 +75,8 @@ mod tests {
     fn the_time_may_wrap() {
         let last_us = TIME_MASK;
         let record = taken(1, last_us * 1000);
-        assert_eq!(record.gate(1, (last_us + 1) * 1000), EpochGate::Shut { from: 1, wait_us: PAUSE_US - 1 });
-        assert_eq!(record.gate(1, (last_us + PAUSE_US) * 1000), EpochGate::Step { from: 1 });
+        assert_eq!(record.wait_us(2, (last_us + 1) * 1000), PAUSE_US - 1);
+        assert_eq!(record.wait_us(2, (last_us + PAUSE_US) * 1000), 0);
     }
 }
 

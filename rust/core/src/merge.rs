@@ -61,12 +61,7 @@ pub enum EpochGate {
     Step {
         /// The epoch before the call.
         from: u16,
-    },
-    /// Not at all for now.
-    Shut {
-        /// The epoch before the call.
-        from: u16,
-        /// Microseconds until the next step is allowed.
+        /// Microseconds until the step is allowed; zero if it is allowed now.
         wait_us: u64,
     },
 }
@@ -168,29 +163,25 @@ pub fn adopt(
     if remote.epoch() > state.epoch() {
         pass(gate(), remote)?;
     }
-    if remote.node() == state.node() && merged.without_node() > state.without_node() {
+    if merged.without_node() <= state.without_node() {
+        return Ok((state, applied)); // also if they differ in the node only: the tick that follows exceeds both
+    }
+    if remote.node() == state.node() {
         if policies.on_collision == OnCollision::Reject {
             return Err(ClockError::Collision { remote, last: state });
         }
         applied = Some(PolicyApplied::CollisionAdopted);
     }
-    Ok((larger(state, merged), applied))
+    Ok((merged.with_node(state.node()), applied))
 }
 
 fn pass(gate: EpochGate, remote: Timestamp) -> Result<(), ClockError> {
+    let EpochGate::Step { from, wait_us } = gate else { return Ok(()) };
     let proposed = remote.epoch();
-    let (from, why) = match gate {
-        EpochGate::Open => return Ok(()),
-        EpochGate::Step { from } if proposed - from == 1 => return Ok(()),
-        EpochGate::Shut { from, wait_us } if proposed - from == 1 => (from, EpochRefusal::TooSoon { wait_us }),
-        EpochGate::Step { from } | EpochGate::Shut { from, .. } => (from, EpochRefusal::Jump),
+    let why = match (proposed - from, wait_us) {
+        (1, 0) => return Ok(()),
+        (1, _) => EpochRefusal::TooSoon { wait_us },
+        _ => EpochRefusal::Jump,
     };
     Err(ClockError::Epoch { remote: Some(remote), epoch: from, proposed: proposed.into(), why })
-}
-
-/// The later of both, under the state's node. If they differ in the node only, the state stays: the tick that follows exceeds
-/// both.
-#[inline]
-const fn larger(state: Timestamp, remote: Timestamp) -> Timestamp {
-    if remote.without_node() > state.without_node() { remote.with_node(state.node()) } else { state }
 }

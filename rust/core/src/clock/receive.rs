@@ -116,14 +116,21 @@ impl<S: TimeSource> Clock<S> {
         if self.may_leap(state, trusted) {
             return EpochGate::Open;
         }
-        self.state.steps().gate(state.epoch(), self.source.monotonic_ns())
+        let wait_us = self.state.steps().wait_us(state.epoch().wrapping_add(1), self.source.monotonic_ns());
+        EpochGate::Step { from: state.epoch(), wait_us }
     }
 
+    /// Counts a remote timestamp that was refused, and no other error.
     #[cold]
     fn record(&self, refusal: &ClockError) {
-        self.counters.refused(refusal);
-        if let ClockError::Drift { remote, .. } = refusal {
-            self.refused_nodes.add(remote.node(), self.source.monotonic_ns());
+        match refusal {
+            ClockError::Drift { remote, .. } => {
+                count(&self.counters.refused_drift);
+                self.refused_nodes.add(remote.node(), self.source.monotonic_ns());
+            }
+            ClockError::Epoch { .. } => count(&self.counters.refused_epoch),
+            ClockError::Collision { .. } => count(&self.counters.refused_collision),
+            _ => {}
         }
     }
 }

@@ -134,8 +134,8 @@ fn higher_epoch_needs_the_gate() {
     let state = stamp(1_000, 0, OWN, 4);
     let next = stamp(10, 0, 1, 5);
     let ask = |remote, gate| adopt(state, remote, 2_000, &strict(), || gate);
-    let step = EpochGate::Step { from: 4 };
-    let shut = EpochGate::Shut { from: 4, wait_us: 7 };
+    let step = EpochGate::Step { from: 4, wait_us: 0 };
+    let shut = EpochGate::Step { from: 4, wait_us: 7 };
     assert_eq!(ask(next, step), Ok((stamp(10, 0, OWN, 5), None)));
     assert_eq!(ask(stamp(10, 0, 1, 9), EpochGate::Open), Ok((stamp(10, 0, OWN, 9), None)));
     let why = |result: Result<_, ClockError>| match result {

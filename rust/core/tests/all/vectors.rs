@@ -172,8 +172,8 @@ fn receive(
     let from = state.epoch();
     let gate = match get(row, "gate") {
         "open" => EpochGate::Open,
-        "step" => EpochGate::Step { from },
-        "shut" => EpochGate::Shut { from, wait_us: 1 },
+        "step" => EpochGate::Step { from, wait_us: 0 },
+        "shut" => EpochGate::Step { from, wait_us: 1 },
         other => panic!("no gate {other}"),
     };
     adopt(state, remote, reading, &policies, || gate).map(|(adopted, applied)| (tick(adopted, reading), applied))
