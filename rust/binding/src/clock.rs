@@ -247,7 +247,6 @@ impl PyClock {
         Ok(format!("<flocktime.Clock name={name} node=0x{node:012x} epoch={epoch} last={last}>"))
     }
 
-    #[allow(clippy::needless_pass_by_value, reason = "the protocol of the garbage collector")]
     fn __traverse__(&self, visit: PyVisit<'_>) -> Result<(), PyTraverseError> {
         self.clock.source().visit(&visit)
     }

@@ -173,7 +173,6 @@ pub(crate) fn read_calls(lines: &Bound<'_, PyAny>, files: u16) -> PyResult<(usiz
 
 /// Hand over the traces that have a span of one of these processes from one time to another, in nanoseconds.
 #[pyfunction]
-#[allow(clippy::needless_pass_by_value, reason = "converted from Python's")]
 pub(crate) fn read_traces(lines: &Bound<'_, PyAny>, files: u16, near: HashMap<u32, Vec<(i64, i64)>>) -> PyResult<()> {
     let is_near = |span: &Span| {
         let times = near.get(&span.process).into_iter().flatten();
@@ -186,7 +185,6 @@ pub(crate) fn read_traces(lines: &Bound<'_, PyAny>, files: u16, near: HashMap<u3
 
 /// Write a file in which the spans of these processes are moved.
 #[pyfunction]
-#[allow(clippy::needless_pass_by_value, reason = "converted from Python's")]
 pub(crate) fn write_moved(lines: &Bound<'_, PyAny>, moves: Moves) -> PyResult<()> {
     reading(lines, |lines| {
         Reader::new(lines).write(&moves, |bytes| {

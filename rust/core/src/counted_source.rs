@@ -124,7 +124,6 @@ impl<S: TimeSource, C: Counter> CountedSource<S, C> {
 
     /// Microseconds with [`WALL_POINT`] binary places, or `None` if the record is too old.
     #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path")]
     fn counted(&self) -> Option<i64> {
         self.record.read(|&[ticks, wall, rate, window]| {
             let since = self.counter.ticks().wrapping_sub(ticks);

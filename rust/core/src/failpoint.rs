@@ -15,38 +15,27 @@ pub enum Step {
 }
 
 #[cfg(feature = "failpoints")]
-mod hook {
-    use std::cell::RefCell;
+type Hook = Box<dyn FnMut(Step)>;
 
-    use super::Step;
+#[cfg(feature = "failpoints")]
+thread_local! {
+    static HOOK: std::cell::Cell<Option<Hook>> = const { std::cell::Cell::new(None) };
+}
 
-    type Hook = Box<dyn FnMut(Step)>;
-
-    thread_local! {
-        static HOOK: RefCell<Option<Hook>> = const { RefCell::new(None) };
-    }
-
-    /// Sets the function that this thread's pushes call at each step. It replaces an earlier one, and may wait or panic.
-    pub fn set(hook: impl FnMut(Step) + 'static) {
-        HOOK.set(Some(Box::new(hook)));
-    }
-
-    #[inline]
-    pub(crate) fn pass(step: Step) {
-        if let Some(mut hook) = HOOK.take() {
-            hook(step);
-            HOOK.set(Some(hook));
-        }
-    }
+/// Sets the function that this thread's pushes call at each step. It replaces an earlier one, and may wait or panic.
+#[cfg(feature = "failpoints")]
+pub fn set(hook: impl FnMut(Step) + 'static) {
+    HOOK.set(Some(Box::new(hook)));
 }
 
 #[cfg(feature = "failpoints")]
-pub use hook::set;
-
-#[cfg(feature = "failpoints")]
-pub(crate) use hook::pass;
+pub(crate) fn pass(step: Step) {
+    if let Some(mut hook) = HOOK.take() {
+        hook(step);
+        HOOK.set(Some(hook));
+    }
+}
 
 #[cfg(not(feature = "failpoints"))]
 #[inline(always)]
-#[allow(clippy::inline_always, reason = "it does nothing")]
 pub(crate) const fn pass(_: Step) {}

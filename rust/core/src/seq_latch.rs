@@ -63,7 +63,6 @@ impl<const N: usize> SeqLatch<N> {
     /// Other reads in `look`, such as that of a counter, are not ordered strictly: the processor may execute them some
     /// nanoseconds before the words are read, or after the second check of the version.
     #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path")]
     pub fn read<T>(&self, mut look: impl FnMut(&[u64; N]) -> T) -> T {
         let mut version = self.version.load(Ordering::Acquire);
         loop {
@@ -128,7 +127,6 @@ impl<const N: usize> SeqLatch<N> {
 
 /// Loads with acquire ordering, so that the second check of the version comes after them.
 #[inline(always)]
-#[allow(clippy::inline_always, reason = "the hot path")]
 fn load<const N: usize>(copy: &[AtomicU64; N]) -> [u64; N] {
     std::array::from_fn(|at| copy[at].load(Ordering::Acquire))
 }

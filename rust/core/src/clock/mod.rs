@@ -116,8 +116,7 @@ impl<S: TimeSource> Clock<S> {
     ///
     /// [`ClockError::Source`] if the source cannot be read, [`ClockError::Forked`] for a fixed node
     /// in a forked child, and [`ClockError::Unleased`] if a shared state has no room.
-    #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path: what it returns is larger than a timestamp, 5 ns of 46")]
+    #[inline(always)] // saves 5 ns of 46, because the result is larger than a timestamp
     pub fn now(&self) -> Result<Timestamp, ClockError> {
         let mut physical = self.read_physical()?;
         let issued = self.issue(&mut physical, |state, physical| Ok(merge::tick(state, physical)))?;
@@ -224,7 +223,6 @@ impl<S: TimeSource> Clock<S> {
 
     /// Advances the state to `next(state, physical)`, which is then issued. `physical` is read again after a wait for the lease.
     #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path")]
     fn issue(
         &self,
         physical: &mut u64,
@@ -262,7 +260,6 @@ impl<S: TimeSource> Clock<S> {
 
     /// One physical reading in microseconds, at most [`HORIZON`].
     #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path")]
     fn read_physical(&self) -> Result<u64, ClockError> {
         self.state.prefetch();
         let wall_us = self.source.wall_us()?;
@@ -274,7 +271,6 @@ impl<S: TimeSource> Clock<S> {
 
     /// Converts a reading to the range of a timestamp, and looks for a jump now and then.
     #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path")]
     fn to_physical(&self, wall_us: i64) -> u64 {
         if self.jumps.is_due(wall_us) {
             self.jumps.compare(&self.source, Some(wall_us), &self.counters);

@@ -50,7 +50,6 @@ impl ClockState {
 
     /// Replaces the state by `next(state)`, as [`advance`] does.
     #[inline(always)]
-    #[allow(clippy::inline_always, reason = "the hot path")]
     pub(super) fn advance<E>(
         &self,
         mut next: impl FnMut(Timestamp) -> Result<Timestamp, E>,
