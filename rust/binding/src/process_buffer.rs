@@ -2,17 +2,17 @@
 
 use std::sync::{Arc, OnceLock};
 
-use flocktime_core::{BufferConfig, EventBuffer, OutOfMemory, fork};
+use flocktime_core::{BufferConfig, Clock, EventBuffer, OutOfMemory, fork};
 use pyo3::gc::{PyTraverseError, PyVisit};
 use pyo3::prelude::*;
 
-use crate::clock::PyClock;
 use crate::hand_over::Held;
 use crate::source::Source;
 use crate::waiters::Waiters;
 
 pub(crate) struct ProcessBuffer {
     generation: u32,
+    pub(crate) config: BufferConfig,
     pub(crate) buffer: EventBuffer<Held, Source>,
     /// Consumers that wait for events, and producers that wait for room.
     items: Waiters,
@@ -39,10 +39,11 @@ impl Awaited {
 }
 
 impl ProcessBuffer {
-    pub(crate) fn new(clock: &Py<PyClock>, config: BufferConfig) -> Result<Self, OutOfMemory> {
+    pub(crate) fn new(clock: &Arc<Clock<Source>>, config: BufferConfig) -> Result<Self, OutOfMemory> {
         Ok(Self {
             generation: fork::generation(),
-            buffer: EventBuffer::new(Arc::clone(&clock.get().clock), config)?,
+            config,
+            buffer: EventBuffer::new(Arc::clone(clock), config)?,
             items: Waiters::default(),
             room: Waiters::default(),
             next: OnceLock::new(),
@@ -51,22 +52,22 @@ impl ProcessBuffer {
 
     /// The buffer of this process. In a forked child it is empty, because the parent keeps the events.
     #[inline]
-    pub(crate) fn current(&self, fresh: impl Fn() -> Self) -> &Self {
-        let generation = fork::generation();
-        if self.generation == generation { self } else { self.in_child(generation, fresh) }
+    pub(crate) fn current(&self) -> &Self {
+        if self.generation == fork::generation() { self } else { self.in_child() }
     }
 
     #[cold]
-    fn in_child(&self, generation: u32, fresh: impl Fn() -> Self) -> &Self {
+    fn in_child(&self) -> &Self {
         let mut process = self;
-        while process.generation != generation {
-            process = process.next.get().map_or_else(|| process.leave_to_child(fresh()), Box::as_ref);
+        while process.generation != fork::generation() {
+            process = process.next.get().map_or_else(|| process.leave_to_child(), Box::as_ref);
         }
         process
     }
 
     /// Drops the events that a child has inherited, and continues with the next buffer.
-    fn leave_to_child(&self, next: Self) -> &Self {
+    fn leave_to_child(&self) -> &Self {
+        let next = Self::new(self.buffer.clock(), self.config).expect("a buffer of this capacity was created before");
         let inherited = self.buffer.drain(usize::MAX);
         let next = self.next.get_or_init(|| Box::new(next));
         drop(inherited); // destructors may use the buffer, and find the next one

@@ -29,20 +29,13 @@ struct Waiter {
 
 impl Waiters {
     pub(crate) fn add(&self, level: usize, wake: Py<PyAny>) {
-        let mut waiting = self.lock();
-        waiting.push_back(Waiter { level, wake });
-        self.count.store(waiting.len(), Ordering::Relaxed);
+        self.change(|waiting| waiting.push_back(Waiter { level, wake }));
         fence(Ordering::SeqCst); // see `wake_some`
     }
 
     /// False if the waiter has been woken, and therefore removed, before.
     pub(crate) fn remove(&self, wake: &Bound<'_, PyAny>) -> bool {
-        let mut waiting = self.lock();
-        let found = waiting.iter().position(|waiter| waiter.wake.is(wake));
-        let removed = found.and_then(|at| waiting.remove(at));
-        self.count.store(waiting.len(), Ordering::Relaxed);
-        drop(waiting);
-        removed.is_some()
+        self.take_first(|waiter| waiter.wake.is(wake)).is_some()
     }
 
     /// Wakes up to `most` waiters that `available` is enough for. If a callable returns `False`, its waiter no longer exists, and
@@ -67,7 +60,7 @@ impl Waiters {
     fn wake_now(&self, py: Python<'_>, most: usize, available: usize) -> PyResult<()> {
         let (mut called, mut uncalled, mut interruption) = (0, Vec::new(), None);
         while called < most {
-            let Some(waiter) = self.next(available) else { break };
+            let Some(waiter) = self.take_first(|waiter| waiter.level <= available) else { break };
             match waiter.wake.bind(py).call0() {
                 Ok(answer) => called += usize::from(!answer.is(PyBool::new(py, false))),
                 Err(error) => {
@@ -82,23 +75,9 @@ impl Waiters {
             }
         }
         for waiter in uncalled.into_iter().rev() {
-            self.put_back(waiter); // the next push or pop wakes it
+            self.change(|waiting| waiting.push_front(waiter)); // the next push or pop wakes it
         }
         interruption.map_or(Ok(()), Err)
-    }
-
-    fn next(&self, available: usize) -> Option<Waiter> {
-        let mut waiting = self.lock();
-        let found = waiting.iter().position(|waiter| waiter.level <= available)?;
-        let waiter = waiting.remove(found);
-        self.count.store(waiting.len(), Ordering::Relaxed);
-        waiter
-    }
-
-    fn put_back(&self, waiter: Waiter) {
-        let mut waiting = self.lock();
-        waiting.push_front(waiter);
-        self.count.store(waiting.len(), Ordering::Relaxed);
     }
 
     pub(crate) fn traverse(&self, visit: &PyVisit<'_>) -> Result<(), PyTraverseError> {
@@ -106,9 +85,19 @@ impl Waiters {
     }
 
     pub(crate) fn clear(&self) {
-        let waiting = std::mem::take(&mut *self.lock());
-        self.count.store(0, Ordering::Relaxed);
-        drop(waiting); // destructors may run any code, so not under the mutex
+        drop(self.change(std::mem::take));
+    }
+
+    fn take_first(&self, is_wanted: impl Fn(&Waiter) -> bool) -> Option<Waiter> {
+        self.change(|waiting| waiting.remove(waiting.iter().position(is_wanted)?))
+    }
+
+    /// `change` runs under the mutex. It must return the waiters that it removes, because their destructors may run any code.
+    fn change<T>(&self, change: impl FnOnce(&mut VecDeque<Waiter>) -> T) -> T {
+        let mut waiting = self.lock();
+        let removed = change(&mut waiting);
+        self.count.store(waiting.len(), Ordering::Relaxed);
+        removed
     }
 
     fn lock(&self) -> MutexGuard<'_, VecDeque<Waiter>> {
