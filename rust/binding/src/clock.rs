@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use flocktime_core::layout::{HORIZON, MAX_BATCH, MAX_EPOCH};
 use flocktime_core::merge::{OnCollision, Policies};
-use flocktime_core::{Clock, ClockError, Config, Stats, Timestamp};
+use flocktime_core::{Clock, ClockError, Config, Timestamp};
 use flocktime_os::host_page::{HostPage, OnExpiry};
 use flocktime_os::kernel_clock;
 use flocktime_os::random::fresh_node;
@@ -17,6 +17,7 @@ use pyo3::types::{PyDelta, PyDict, PyList, PyString, PyTuple, PyType};
 
 use crate::convert::{
     Argument, Options, checked, checked_bool, checked_int, choice, delta, field, file_path, on_drift, seconds_us,
+    set_fields,
 };
 use crate::error_bound::{bounded_reading, clockbound};
 use crate::errors::{error, invalid, no_timestamp, refusal, shown, wrong_type};
@@ -24,7 +25,7 @@ use crate::host_page;
 use crate::lazy_object::imported;
 use crate::source::{PythonSource, Source};
 use crate::stamp_object::stamp;
-use crate::timestamp::PyTimestamp;
+use crate::timestamp::{PyTimestamp, Stamp};
 
 #[doc = doc!(Clock)]
 #[pyclass(frozen, weakref, module = "flocktime", name = "Clock")]
@@ -54,8 +55,6 @@ impl PyClock {
         }
     }
 }
-
-type Stamp<'py> = PyResult<Bound<'py, PyTimestamp>>;
 
 /// `flocktime._common.intervals.Reading`.
 type Reading = (i64, Option<(u64, bool, &'static str)>);
@@ -113,8 +112,7 @@ impl PyClock {
 
     #[doc = doc!(Clock.now_many)]
     fn now_many<'py>(&self, py: Python<'py>, n: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyList>> {
-        let n = count(n)?;
-        let run = self.clock.now_many(n).map_err(|error| self.refused(py, error))?;
+        let run = self.clock.now_many(count(n)?).map_err(|error| self.refused(py, error))?;
         PyList::new(py, run.map(|ts| stamp(py, ts)))
     }
 
@@ -148,9 +146,9 @@ impl PyClock {
 
     #[doc = doc!(Clock.offset_of)]
     fn offset_of<'py>(&self, ts: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyDelta>> {
-        let Ok(remote) = ts.cast::<PyTimestamp>() else { return Err(no_timestamp("ts must be a Timestamp", ts)) };
+        let remote = timestamp("ts must be a Timestamp", ts)?;
         let py = ts.py();
-        delta(py, self.clock.offset_of(remote.get().0).map_err(|error| self.refused(py, error))?)
+        delta(py, self.clock.offset_of(remote).map_err(|error| self.refused(py, error))?)
     }
 
     #[doc = doc!(Clock._bounded_reading)]
@@ -233,14 +231,17 @@ impl PyClock {
 
     #[doc = doc!(Clock.stats)]
     fn stats<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        stats(py, self.clock.stats())
+        let (stats, values) = (self.clock.stats(), PyDict::new(py));
+        for (name, value) in stats.counters() {
+            values.set_item(name, value)?;
+        }
+        set_fields!(values, stats, [last_reset, last_advance, suspects_itself]);
+        values.set_item("refused_nodes", PyTuple::new(py, stats.refused_nodes)?)?;
+        imported!(py, "flocktime._common.stats", "ClockStats")?.call((), Some(&values))
     }
 
     fn __repr__(&self, py: Python<'_>) -> PyResult<String> {
-        let name = match &self.name {
-            Some(name) => name.bind(py).repr()?.to_string_lossy().into_owned(),
-            None => "None".to_owned(),
-        };
+        let name = self.name.as_ref().into_pyobject(py)?.repr()?;
         let (node, last) = self.clock.peek();
         let last = last.map_or_else(|| "None".to_owned(), |last| last.to_string());
         let epoch = self.clock.epoch();
@@ -284,11 +285,9 @@ fn label(options: &Options<'_>) -> PyResult<Option<Py<PyString>>> {
 
 /// The timestamp that a clock starts after.
 fn start(last: &Bound<'_, PyAny>) -> PyResult<Timestamp> {
-    let Ok(last) = last.cast::<PyTimestamp>() else { return Err(no_timestamp("last must be a Timestamp", last)) };
-    let ts = last.get().0;
+    let ts = timestamp("last must be a Timestamp", last)?;
     if ts.physical_us() > HORIZON {
-        let physical = ts.physical_us().into_pyobject(last.py())?.into_any();
-        return Err(invalid("fields", &format!("last must not lie beyond {HORIZON} us"), None, &physical));
+        return Err(invalid(last.py(), "fields", &format!("last must not lie beyond {HORIZON} us"), ts.physical_us()));
     }
     Ok(ts)
 }
@@ -298,11 +297,12 @@ fn collected(timestamps: &Bound<'_, PyAny>) -> PyResult<Vec<Timestamp>> {
     if objects.len() > MAX_BATCH {
         return Err(PyValueError::new_err(format!("at most {MAX_BATCH} timestamps at once")));
     }
-    let timestamps = objects.iter().map(|object| match object.cast::<PyTimestamp>() {
-        Ok(ts) => Ok(ts.get().0),
-        Err(_) => Err(no_timestamp("timestamps must hold Timestamp", object)),
-    });
-    timestamps.collect()
+    objects.iter().map(|object| timestamp("timestamps must hold Timestamp", object)).collect()
+}
+
+#[inline]
+fn timestamp(complaint: &str, value: &Bound<'_, PyAny>) -> PyResult<Timestamp> {
+    value.cast::<PyTimestamp>().map(|ts| ts.get().0).map_err(|_| no_timestamp(complaint, value))
 }
 
 /// The number of timestamps for `now_many`.
@@ -312,17 +312,4 @@ fn count(n: &Bound<'_, PyAny>) -> PyResult<usize> {
         Ok(n) if n <= MAX_BATCH => Ok(n),
         _ => Err(PyValueError::new_err(format!("n must be from 0 to {MAX_BATCH}, got {}", shown(&count)?))),
     }
-}
-
-/// Converts to `flocktime.ClockStats`.
-fn stats(py: Python<'_>, stats: Stats) -> PyResult<Bound<'_, PyAny>> {
-    let values = PyDict::new(py);
-    for (name, value) in stats.counters() {
-        values.set_item(name, value)?;
-    }
-    values.set_item("last_reset", stats.last_reset)?;
-    values.set_item("last_advance", stats.last_advance)?;
-    values.set_item("refused_nodes", PyTuple::new(py, stats.refused_nodes)?)?;
-    values.set_item("suspects_itself", stats.suspects_itself)?;
-    imported!(py, "flocktime._common.stats", "ClockStats")?.call((), Some(&values))
 }

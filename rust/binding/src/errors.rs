@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use flocktime_core::{ClockError, EpochRefusal, InvalidTimestamp, SourceFailed, Timestamp, Unleased, lowest};
+use flocktime_core::{ClockError, EpochRefusal, InvalidTimestamp, SourceFailed, Unleased, lowest};
 use pyo3::call::PyCallArgs;
 use pyo3::exceptions::{PyRuntimeError, PyTypeError, PyValueError};
 use pyo3::prelude::*;
@@ -32,22 +32,20 @@ pub(crate) fn shown(value: &Bound<'_, PyAny>) -> PyResult<String> {
     imported!(value.py(), "flocktime._common.errors", "_show")?.call1((value,))?.extract()
 }
 
-pub(crate) fn invalid(form: &str, reason: &str, position: Option<usize>, value: &Bound<'_, PyAny>) -> PyErr {
-    error!(value.py(), "_invalid", (form, reason, position, value))
+/// `InvalidTimestamp` about this value.
+pub(crate) fn invalid<'py>(py: Python<'py>, form: &str, reason: &str, value: impl IntoPyObject<'py>) -> PyErr {
+    error!(py, "_invalid", (form, reason, py.None(), value))
 }
 
-pub(crate) fn not_a_timestamp(error: &InvalidTimestamp, value: &Bound<'_, PyAny>) -> PyErr {
-    invalid(error.form, &error.reason, error.position, value)
+/// `InvalidTimestamp` about a value that the core has refused.
+pub(crate) fn not_a_timestamp<'py>(py: Python<'py>, error: &InvalidTimestamp, value: impl IntoPyObject<'py>) -> PyErr {
+    error!(py, "_invalid", (error.form, &*error.reason, error.position, value))
 }
 
 /// `TypeError`: `<complaint>, not <type>`, with the call that makes a timestamp of the value.
 #[cold]
 pub(crate) fn no_timestamp(complaint: &str, value: &Bound<'_, PyAny>) -> PyErr {
     error!(value.py(), "_no_timestamp", (complaint, value))
-}
-
-pub(crate) fn subtraction(py: Python<'_>, epoch: u16, other: u16) -> PyErr {
-    epoch_error(py, "subtraction", epoch, other.into(), None, 0)
 }
 
 /// `TypeError`: `<name> must be <wanted>, not <type>`.
@@ -99,7 +97,7 @@ pub(crate) fn refusal(
                 EpochRefusal::NeedsForce => ("force", 0),
                 EpochRefusal::Top => ("top", 0),
             };
-            epoch_error(py, why, epoch, proposed, remote, wait_us)
+            error!(py, "_epoch", (why, epoch, proposed, remote.map(|remote| stamp(py, remote)), wait_us as f64 / 1e6))
         }
         ClockError::Collision { remote, last } => error!(py, "_collision", (stamp(py, remote), stamp(py, last))),
         ClockError::Forked { node } => error!(py, "_forked", (node,)),
@@ -114,11 +112,6 @@ pub(crate) fn refusal(
         ClockError::Shared { node } => build(imported!(py, PAGE_ERRORS, "_shared"), (page, node)),
         ClockError::Source(SourceFailed::Raised) => raised("the time source failed without an error"),
     })
-}
-
-fn epoch_error(py: Python<'_>, why: &str, epoch: u16, proposed: u32, remote: Option<Timestamp>, wait_us: u64) -> PyErr {
-    let remote = remote.map(|remote| stamp(py, remote));
-    error!(py, "_epoch", (why, epoch, proposed, remote, wait_us as f64 / 1e6))
 }
 
 /// Whether the handler of a signal has raised. Its exception stays with the interpreter until the interrupted call returns to

@@ -1,13 +1,13 @@
 //! `Timestamp` for Python: converts arguments and results. `flocktime_core::Timestamp` has the rules.
 
-use flocktime_core::Timestamp;
 use flocktime_core::layout::{MAX_EPOCH, MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL};
+use flocktime_core::{InvalidTimestamp, Timestamp};
 use pyo3::basic::CompareOp;
 use pyo3::prelude::*;
-use pyo3::types::{PyBool, PyByteArray, PyBytes, PyDateTime, PyDelta, PyDict, PyNotImplemented, PyType, PyTzInfo};
+use pyo3::types::{IntoPyDict, PyBool, PyByteArray, PyBytes, PyDateTime, PyDelta, PyNotImplemented, PyType, PyTzInfo};
 
 use crate::convert::{Argument, checked_int, delta, delta_us, field, text};
-use crate::errors::{invalid, not_a_timestamp, subtraction, wrong_type};
+use crate::errors::{error, invalid, not_a_timestamp, wrong_type};
 use crate::lazy_object::{LazyObject, imported, interned};
 use crate::stamp_object::stamp;
 
@@ -17,7 +17,7 @@ use crate::stamp_object::stamp;
 #[repr(transparent)]
 pub(crate) struct PyTimestamp(pub(crate) Timestamp);
 
-type Stamp<'py> = PyResult<Bound<'py, PyTimestamp>>;
+pub(crate) type Stamp<'py> = PyResult<Bound<'py, PyTimestamp>>;
 
 #[allow(clippy::wrong_self_convention, reason = "Python methods borrow their object")]
 #[pymethods]
@@ -45,9 +45,7 @@ impl PyTimestamp {
         let physical = field("physical_us", physical_us, MAX_PHYSICAL)?;
         let logical = logical.or(0, |value| field("logical", value, MAX_LOGICAL.into()))?;
         let node = node.or(0, |value| field("node", value, MAX_NODE))?;
-        Timestamp::new(physical, logical as u16, node, epoch as u16)
-            .map(Self)
-            .map_err(|error| not_a_timestamp(&error, physical_us))
+        Ok(Self(Timestamp::new(physical, logical as u16, node, epoch as u16).expect("each field was checked")))
     }
 
     #[doc = doc!(Timestamp.physical_us)]
@@ -93,7 +91,7 @@ impl PyTimestamp {
         } else {
             return Err(wrong_type("data", "bytes", data));
         }
-        .ok_or_else(|| invalid("bytes", "must be 16 bytes long", None, data))?;
+        .ok_or_else(|| invalid(data.py(), "bytes", "must be 16 bytes long", data))?;
         Ok(stamp(data.py(), Timestamp::from_be_bytes(bytes)))
     }
 
@@ -150,10 +148,8 @@ impl PyTimestamp {
     #[classmethod]
     fn from_int<'py>(_class: &Bound<'py, PyType>, value: &Bound<'py, PyAny>) -> Stamp<'py> {
         let number = checked_int("value", value)?;
-        match number.extract::<u128>() {
-            Ok(bits) => Ok(stamp(value.py(), Timestamp::from_u128(bits))),
-            Err(_) => Err(invalid("int", "must fit 128 bits", None, &number)),
-        }
+        let bits = number.extract().map_err(|_| invalid(value.py(), "int", "must fit 128 bits", &number))?;
+        Ok(stamp(value.py(), Timestamp::from_u128(bits)))
     }
 
     #[doc = doc!(Timestamp.to_datetime)]
@@ -174,7 +170,7 @@ impl PyTimestamp {
         let py = moment.py();
         moment.cast::<PyDateTime>().map_err(|_| wrong_type("moment", "a datetime", moment))?;
         if moment.call_method0(interned!(py, "utcoffset")?)?.is_none() {
-            return Err(invalid("datetime", "must be aware (datetime.now(UTC)), not naive", None, moment));
+            return Err(invalid(py, "datetime", "must be aware (datetime.now(UTC)), not naive", moment));
         }
         let since = moment.sub(start(py)?)?.cast_into::<PyDelta>()?;
         Self::new(&delta_us(&since).into_pyobject(py)?.into_any(), logical, node, epoch)
@@ -182,13 +178,8 @@ impl PyTimestamp {
 
     #[doc = doc!(Timestamp.to_uuid)]
     fn to_uuid<'py>(&self, py: Python<'py>) -> PyResult<Bound<'py, PyAny>> {
-        let bits = self
-            .0
-            .to_uuid()
-            .or_else(|error| Err(not_a_timestamp(&error, &self.0.epoch().into_pyobject(py)?.into_any())))?;
-        let named = PyDict::new(py);
-        named.set_item("int", bits)?;
-        uuid_class(py)?.call((), Some(&named))
+        let bits = self.0.to_uuid().map_err(|error| not_a_timestamp(py, &error, self.0.epoch()))?;
+        uuid_class(py)?.call((), Some(&[("int", bits)].into_py_dict(py)?))
     }
 
     #[doc = doc!(Timestamp.from_uuid)]
@@ -201,7 +192,7 @@ impl PyTimestamp {
         let max_epoch = max_epoch.or(0, |epoch| field("max_epoch", epoch, MAX_EPOCH.into()))? as u16;
         match Timestamp::from_uuid(value.getattr(interned!(value.py(), "int")?)?.extract()?, max_epoch) {
             Ok(ts) => Ok(stamp(value.py(), ts)),
-            Err(error) => Err(not_a_timestamp(&error, value.str()?.as_any())),
+            Err(error) => Err(not_a_timestamp(value.py(), &error, value.str()?)),
         }
     }
 
@@ -222,25 +213,23 @@ impl PyTimestamp {
         if let Ok(other) = other.cast::<Self>() {
             let other = other.get().0;
             if self.0.epoch() != other.epoch() {
-                return Err(subtraction(py, self.0.epoch(), other.epoch()));
+                return Err(error!(py, "_epoch", ("subtraction", self.0.epoch(), other.epoch())));
             }
             return delta(py, self.0.physical_us() as i64 - other.physical_us() as i64).map(Bound::into_any);
         }
         match other.cast::<PyDelta>() {
-            Ok(by) => self.moved(py, -delta_us(by)),
+            Ok(by) => self.moved(py, -delta_us(by)).map(Bound::into_any),
             Err(_) => Ok(PyNotImplemented::get(py).to_owned().into_any()),
         }
     }
 
-    fn __add__<'py>(&self, other: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
-        match other.cast::<PyDelta>() {
-            Ok(by) => self.moved(other.py(), delta_us(by)),
-            Err(_) => Ok(PyNotImplemented::get(other.py()).to_owned().into_any()),
-        }
+    // For an operand of another type, PyO3 returns `NotImplemented`.
+    fn __add__<'py>(&self, by: &Bound<'py, PyDelta>) -> Stamp<'py> {
+        self.moved(by.py(), delta_us(by))
     }
 
-    fn __radd__<'py>(&self, other: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyAny>> {
-        self.__add__(other)
+    fn __radd__<'py>(&self, by: &Bound<'py, PyDelta>) -> Stamp<'py> {
+        self.__add__(by)
     }
 
     fn __repr__(&self) -> String {
@@ -249,23 +238,17 @@ impl PyTimestamp {
 }
 
 impl PyTimestamp {
-    fn moved<'py>(&self, py: Python<'py>, by_us: i128) -> PyResult<Bound<'py, PyAny>> {
+    fn moved<'py>(&self, py: Python<'py>, by_us: i128) -> Stamp<'py> {
         let physical = (i128::from(self.0.physical_us()) + by_us).into_pyobject(py)?.into_any();
         let physical = field("physical_us", &physical, MAX_PHYSICAL)?;
         let moved = Timestamp::new(physical, self.0.logical(), self.0.node(), self.0.epoch());
-        let moved = moved.or_else(|error| Err(not_a_timestamp(&error, &physical.into_pyobject(py)?.into_any())))?;
-        Ok(stamp(py, moved).into_any())
+        Ok(stamp(py, moved.expect("the new field was checked")))
     }
 }
 
-fn decoded<'py>(
-    value: &Bound<'py, PyAny>,
-    decode: impl Fn(&str) -> Result<Timestamp, flocktime_core::InvalidTimestamp>,
-) -> Stamp<'py> {
-    match decode(&text("text", value)?) {
-        Ok(ts) => Ok(stamp(value.py(), ts)),
-        Err(error) => Err(not_a_timestamp(&error, value)),
-    }
+fn decoded<'py>(value: &Bound<'py, PyAny>, decode: impl Fn(&str) -> Result<Timestamp, InvalidTimestamp>) -> Stamp<'py> {
+    let ts = decode(&text("text", value)?).map_err(|error| not_a_timestamp(value.py(), &error, value))?;
+    Ok(stamp(value.py(), ts))
 }
 
 fn uuid_class(py: Python<'_>) -> PyResult<&Bound<'_, PyAny>> {
