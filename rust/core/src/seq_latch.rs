@@ -146,31 +146,6 @@ mod tests {
         }
     }
 
-    /// A read is repeated if a write was completed meanwhile, and only then.
-    #[test]
-    fn an_overtaken_read_is_repeated() {
-        let latest = SeqLatch::new([1]);
-        let mut looks = Vec::new();
-        let seen = latest.read(|&[word]| {
-            looks.push(word);
-            assert!(looks.len() > 2 || latest.try_write([word + 1]));
-            word
-        });
-        assert_eq!((seen, looks), (3, vec![1, 2, 3]));
-    }
-
-    /// No other write happens during an update: it fails and does not wait.
-    #[test]
-    fn an_update_excludes_other_writes() {
-        let latest = SeqLatch::new([1]);
-        let mut within = true;
-        assert!(latest.try_update(|&[word]| {
-            within = latest.try_write([7]) || latest.try_update(|&words| words);
-            [word + 1]
-        }));
-        assert_eq!((within, latest.read(|&words| words)), (false, [2]));
-    }
-
     /// A write without the mark works although a killed writer has left one, and it keeps the previous words.
     #[test]
     fn a_write_without_the_mark_keeps_the_words_before() {
@@ -197,27 +172,5 @@ mod tests {
         latest.writer.store(own + 1, Ordering::Relaxed);
         assert!(latest.try_update(|&[one, ten]| [one + 1, ten + 10]), "an update replaces it too");
         assert_eq!(latest.read(|&words| words), [5, 50]);
-    }
-}
-
-#[cfg(all(test, loom))]
-mod models {
-    use loom::sync::Arc;
-    use loom::thread;
-
-    use super::*;
-
-    /// An update that fails has changed nothing, and each of the others continues from the one before.
-    #[test]
-    fn loom_updates_are_not_lost() {
-        loom::model(|| {
-            let latest = Arc::new(SeqLatch::new([0, 0]));
-            let update = |latest: &SeqLatch<2>| u64::from(latest.try_update(|&[one, ten]| [one + 1, ten + 10]));
-            let other = Arc::clone(&latest);
-            let thread = thread::spawn(move || update(&other) + update(&other));
-            let done = update(&latest) + thread.join().unwrap();
-            assert_eq!(latest.read(|&words| words), [done, 10 * done]);
-            assert!(done > 0);
-        });
     }
 }

@@ -196,15 +196,6 @@ mod tests {
             state.word.store(seal(stamp) ^ (1 << bit), Ordering::Relaxed);
             prop_assert_eq!(state.genuine(stamp.node()), None);
         }
-
-        /// A lease allows all timestamps below its first one.
-        #[test]
-        fn a_lease_is_exclusive(word: u128, leased: u64) {
-            let stamp = Timestamp::from_u128(word);
-            let state = SharedState::default();
-            state.lease(leased);
-            prop_assert_eq!(state.allows(stamp), stamp < lowest(leased, 0));
-        }
     }
 
     /// The highest request counts. A damaged one is ignored and replaced by the next one.
@@ -227,12 +218,5 @@ mod tests {
         }
         state.begin(Timestamp::MIN);
         assert_eq!(state.wanted(), 0);
-    }
-
-    /// Memory of zeros has no state for any node but zero, and its lease allows nothing.
-    #[test]
-    fn zeros_are_not_genuine() {
-        assert_eq!(SharedState::default().genuine(1), None);
-        assert!(!SharedState::default().allows(Timestamp::MIN));
     }
 }

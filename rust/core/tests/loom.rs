@@ -232,6 +232,20 @@ fn seq_latch_publishes_earlier_writes() {
     });
 }
 
+/// An update that fails has changed nothing, and each of the others continues from the one before.
+#[test]
+fn seq_latch_loses_no_update() {
+    loom::model(|| {
+        let latest = Arc::new(SeqLatch::new([0, 0]));
+        let update = |latest: &SeqLatch<2>| u64::from(latest.try_update(|&[one, ten]| [one + 1, ten + 10]));
+        let other = Arc::clone(&latest);
+        let thread = thread::spawn(move || update(&other) + update(&other));
+        let done = update(&latest) + thread.join().unwrap();
+        assert_eq!(latest.read(|&words| words), [done, 10 * done]);
+        assert!(done > 0);
+    });
+}
+
 /// `SeqLatch` for one writer, with a mistake that the models must catch.
 struct Mistaken {
     version: AtomicU64,

@@ -9,5 +9,7 @@ mod discipline;
 mod event_buffer;
 mod interval;
 mod rules;
+mod seq_latch;
+mod shared_state;
 mod skewed_source;
 mod vectors;
