@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flocktime_core::{Clock, OsSource, TimeSource, Timestamp};
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::{AnchorPolicy, HeaderRefusal, Settings};
 use flocktime_os::flock::{FlockClock, HeaderError, Member, MemberConfig, MemberError, Status};
 use pyo3::exceptions::PyValueError;
@@ -193,13 +193,9 @@ impl PyFlockMember {
     }
 }
 
-/// The first key signs packets, and all keys verify them. Without keys, packets are neither signed nor verified.
-/// `flocktime.flock.keys` has checked them.
+/// `flocktime.flock.keys` has checked the keys.
 fn keyring(keys: &[(u16, Vec<u8>)]) -> PyResult<Keyring> {
-    let Some((signing, _)) = keys.first() else { return Ok(Keyring::without_keys()) };
-    let keys: Option<Vec<Key>> = keys.iter().map(|(id, secret)| Key::new(*id, secret)).collect();
-    let keyring = keys.and_then(|keys| Keyring::new(*signing, &keys));
-    keyring.ok_or_else(|| PyValueError::new_err("invalid keys"))
+    Keyring::new(keys).ok_or_else(|| PyValueError::new_err("invalid keys"))
 }
 
 /// `None`: an anchor while the operating system reports the error of its clock. -1: never. Otherwise always, with this error

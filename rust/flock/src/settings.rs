@@ -54,7 +54,7 @@ impl Settings {
             node,
             incarnation,
             origin,
-            keyring: Keyring::without_keys(),
+            keyring: Keyring::default(),
             fanout: 4,
             view: 16,
             steer: true,

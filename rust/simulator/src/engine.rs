@@ -5,7 +5,7 @@ mod messages;
 
 use std::net::SocketAddr;
 
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use twox_hash::XxHash3_64;
 
 use crate::computer::{Address, Computer, Process};
@@ -63,8 +63,8 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(f64) -> bool
 impl<'a> Engine<'a> {
     fn new(scenario: &'a Scenario, seed: u64) -> Self {
         let seeds = Seeds(seed);
-        let key = Key::new(1, b"the simulated flock's secret key").and_then(|key| Keyring::new(1, &[key]));
-        let keyring = if scenario.gossip.signed { key.expect("a valid key") } else { Keyring::without_keys() };
+        let key = Keyring::new(&[(1, b"the simulated flock's secret key")]);
+        let keyring = if scenario.gossip.signed { key.expect("a valid key") } else { Keyring::default() };
         let mut conditions = vec![Condition::Honest; scenario.nodes as usize];
         for fault in &scenario.faults {
             for member in fault.members.members(scenario.nodes) {

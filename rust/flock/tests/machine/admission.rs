@@ -3,7 +3,7 @@
 use std::net::SocketAddr;
 
 use flocktime_flock::correction::State;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{Kind, to_text};
 use flocktime_flock::{Counters, MAX_PEERS, Report};
 
@@ -147,7 +147,7 @@ fn own_packets_and_other_versions_are_refused() {
 #[test]
 fn only_signed_timestamps_are_trusted() {
     for keyed in [false, true] {
-        let ring = if keyed { keyring() } else { Keyring::without_keys() };
+        let ring = if keyed { keyring() } else { Keyring::default() };
         let mut cluster = TestCluster::new(&scattered(4), 108, |_, settings| settings.keyring = ring.clone());
         cluster.run(60.0);
         cluster.expect(0..4, State::Synchronised);
@@ -161,12 +161,10 @@ fn only_signed_timestamps_are_trusted() {
 /// Keys are replaced in three steps, member by member, and no packet is refused. Then the old key is invalid.
 #[test]
 fn keys_are_replaced_without_interruption() {
-    let key = |id: u16| Key::new(id, &[id as u8; 32]).unwrap();
-    let ring =
-        |signing: u16, ids: &[u16]| Keyring::new(signing, &ids.iter().map(|&id| key(id)).collect::<Vec<_>>()).unwrap();
-    let mut cluster = TestCluster::new(&scattered(5), 109, |_, settings| settings.keyring = ring(1, &[1]));
+    let ring = |ids: &[u16]| Keyring::new(&ids.iter().map(|&id| (id, [id as u8; 32])).collect::<Vec<_>>()).unwrap();
+    let mut cluster = TestCluster::new(&scattered(5), 109, |_, settings| settings.keyring = ring(&[1]));
     cluster.run(30.0);
-    for keyring in [ring(1, &[1, 2]), ring(2, &[1, 2]), ring(2, &[2])] {
+    for keyring in [ring(&[1, 2]), ring(&[2, 1]), ring(&[2])] {
         for place in 0..5 {
             cluster.members[place].machine.set_keyring(keyring.clone());
             cluster.run(1.3);
@@ -175,7 +173,7 @@ fn keys_are_replaced_without_interruption() {
     }
     for place in 0..5 {
         assert_eq!(invalid(&cluster.members[place].counters()), 0);
-        let mut with_old_key = Attacker::new(address(4000), &ring(1, &[1]), 77);
+        let mut with_old_key = Attacker::new(address(4000), &ring(&[1]), 77);
         assert!(with_old_key.request(&mut cluster, place, None).is_none());
         assert_eq!(cluster.members[place].counters().unknown_key, 1);
     }
@@ -185,7 +183,7 @@ fn keys_are_replaced_without_interruption() {
 /// remembered, and a flood of strangers does not displace a member with a wrong key.
 #[test]
 fn senders_of_refused_packets_are_named() {
-    let other = Keyring::new(7, &[Key::new(7, &[7; 32]).unwrap()]).unwrap();
+    let other = Keyring::new(&[(7, [7; 32])]).unwrap();
     let mut cluster = TestCluster::new(&scattered(4), 113, |_, _| {});
     cluster.run(20.0);
     let senders = |cluster: &TestCluster| {
@@ -198,7 +196,7 @@ fn senders_of_refused_packets_are_named() {
     let [(from, "unknown_key", count)] = senders(&cluster)[..] else { panic!("{:?}", senders(&cluster)) };
     assert_eq!(from, address(1));
     for id in 0..20_000 {
-        let mut stranger = Attacker::new(far_away(id), &Keyring::without_keys(), 1000 + id);
+        let mut stranger = Attacker::new(far_away(id), &Keyring::default(), 1000 + id);
         assert!(stranger.request(&mut cluster, 0, None).is_none());
     }
     assert_eq!(senders(&cluster)[0], (address(1), "unknown_key", count));
@@ -216,7 +214,7 @@ fn senders_of_refused_packets_are_named() {
 #[test]
 fn a_flood_takes_no_memory() {
     for (signed, seed) in [(true, 111), (false, 112)] {
-        let ring = if signed { keyring() } else { Keyring::without_keys() };
+        let ring = if signed { keyring() } else { Keyring::default() };
         let mut cluster = TestCluster::new(&scattered(4), seed, |_, settings| settings.keyring = ring.clone());
         cluster.run(20.0);
         let (before, peers) = (cluster.members[0].counters(), cluster.members[0].report().peers);

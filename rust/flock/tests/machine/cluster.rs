@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use flocktime_core::Timestamp;
 use flocktime_flock::correction::State;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{Echo, Kind, Packet, encode};
 use flocktime_flock::{Counters, Host, Machine, OsTime, PeerReport, Report, Route, Settings};
 
@@ -216,7 +216,7 @@ pub fn address(place: usize) -> SocketAddr {
 }
 
 pub fn keyring() -> Keyring {
-    Keyring::new(1, &[Key::new(1, &[7; 32]).unwrap()]).unwrap()
+    Keyring::new(&[(1, [7; 32])]).unwrap()
 }
 
 /// The datagram of a packet.

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use flocktime_flock::correction::State;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{Kind, MAX_SIZE, Refusal, from_text, to_text};
 use flocktime_flock::{HeaderRefusal, Host, MAX_PEERS, Route, Verdict};
 
@@ -164,10 +164,10 @@ fn receivers_are_bounded() {
 #[test]
 fn refusals_have_reasons() {
     let mut cluster = services(137);
-    let other = Keyring::new(9, &[Key::new(9, &[9; 32]).unwrap()]).unwrap();
+    let other = Keyring::new(&[(9, [9; 32])]).unwrap();
     for (ring, length, refusal) in [
         (other, 224, Refusal::UnknownKey { id: 9 }),
-        (Keyring::without_keys(), 224, Refusal::Unauthenticated),
+        (Keyring::default(), 224, Refusal::Unauthenticated),
         (keyring(), 100, Refusal::Length),
     ] {
         cluster.members[0].machine.set_keyring(ring);

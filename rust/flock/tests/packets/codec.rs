@@ -48,7 +48,7 @@ proptest! {
     /// Each valid packet survives the way to bytes and to text and back, signed or not.
     #[test]
     fn packets_survive_encoding(packet in any_packet(), keyed in any::<bool>()) {
-        let keyring = if keyed { ring(&[7, 8]) } else { Keyring::without_keys() };
+        let keyring = if keyed { ring(&[7, 8]) } else { Keyring::default() };
         let mut bytes = encode(&packet).unwrap();
         prop_assert_eq!(decode(&bytes), Ok(packet));
         keyring.seal(&mut bytes);
@@ -79,7 +79,7 @@ proptest! {
 /// Of 100,000 random byte strings, half of which begin like a packet, none is accepted.
 #[test]
 fn random_bytes_are_no_packets() {
-    let (seed, keyed, open) = (20_261_123, ring(&[1, 2, 3]), Keyring::without_keys());
+    let (seed, keyed, open) = (20_261_123, ring(&[1, 2, 3]), Keyring::default());
     let mut random = Seeded(seed);
     let mut framed = 0;
     for i in 0..100_000 {

@@ -1,7 +1,7 @@
 //! Keys and signatures.
 
-use super::samples::{KINDS, any_packet, key, ring, sample};
-use flocktime_flock::keyring::{Key, Keyring, MAX_KEYS, MAX_SECRET, MIN_SECRET};
+use super::samples::{KINDS, any_packet, ring, sample};
+use flocktime_flock::keyring::{Keyring, MAX_KEYS, MAX_SECRET, MIN_SECRET};
 use flocktime_flock::packet::{Kind, MAX_SIZE, Refusal, SIZE, decode, encode};
 use proptest::prelude::*;
 
@@ -85,7 +85,7 @@ fn higher_minor_versions_are_accepted() {
     check(&appended::<169>(&keyring, 1));
     check(&appended::<216>(&keyring, 2));
     check(&appended::<MAX_SIZE>(&keyring, 255));
-    let open = Keyring::without_keys();
+    let open = Keyring::default();
     assert_eq!(open.open(&appended::<200>(&open, 3)).map(|(packet, _)| packet), Ok(sample(Kind::Note)));
 }
 
@@ -106,7 +106,7 @@ proptest! {
         }
         prop_assert_eq!(keyring.open(&bytes).is_ok(), bytes == good);
         prop_assume!(other != [9; 32]);
-        let other = Keyring::new(9, &[Key::new(9, &other).unwrap()]).unwrap();
+        let other = Keyring::new(&[(9, other)]).unwrap();
         prop_assert_eq!(refusal(&other, &good), Some(Refusal::Forged));
     }
 }
@@ -114,9 +114,9 @@ proptest! {
 /// With keys, only signed packets are accepted, and without keys only unsigned ones.
 #[test]
 fn signed_or_unsigned() {
-    let (keyed, open) = (ring(&[3]), Keyring::without_keys());
-    assert_eq!((keyed.signing_id(), keyed.demands_signatures()), (Some(3), true));
-    assert_eq!((open.signing_id(), open.demands_signatures()), (None, false));
+    let (keyed, open) = (ring(&[3]), Keyring::default());
+    let key_id = |keyring: &Keyring| keyring.open(&signed(keyring, Kind::Request)).map(|(_, key_id)| key_id);
+    assert_eq!((key_id(&keyed), key_id(&open)), (Ok(3), Ok(0)));
     let plain = signed(&open, Kind::Request);
     assert_eq!(plain, encode(&sample(Kind::Request)).unwrap());
     assert_eq!(refusal(&open, &plain), None);
@@ -148,10 +148,10 @@ fn the_signature_is_checked_first() {
 #[test]
 fn a_signature_belongs_to_its_key() {
     for secrets in [(1, 2), (3, 3)] {
-        let keys = [key(1, secrets.0), key(2, secrets.1)];
-        let mut bytes = signed(&Keyring::new(1, &keys).unwrap(), Kind::Note);
+        let keyring = Keyring::new(&[(1, [secrets.0; 32]), (2, [secrets.1; 32])]).unwrap();
+        let mut bytes = signed(&keyring, Kind::Note);
         bytes[7] = 2;
-        assert_eq!(refusal(&Keyring::new(1, &keys).unwrap(), &bytes), Some(Refusal::Forged));
+        assert_eq!(refusal(&keyring, &bytes), Some(Refusal::Forged));
     }
 }
 
@@ -171,17 +171,16 @@ fn keys_can_be_replaced_step_by_step() {
     assert_eq!(steps[1].open(&opened).map(|(_, key_id)| key_id), Ok(2), "the key that signed is known");
 }
 
-/// A keyring has at most 16 keys with different ids, and one of them signs.
+/// A keyring has at most 16 keys with different ids.
 #[test]
 fn invalid_keyrings() {
-    let keys: Vec<Key> = (1..=17).map(|id| key(id, 1)).collect();
-    let full = Keyring::new(16, &keys[..MAX_KEYS]).unwrap();
-    assert_eq!(refusal(&full, &signed(&Keyring::new(7, &keys[6..7]).unwrap(), Kind::Note)), None);
-    for (signing, keys) in
-        [(1, &keys[..]), (17, &keys[..MAX_KEYS]), (1, &[]), (0, &keys[..1]), (1, &[key(1, 1), key(2, 2), key(1, 3)])]
-    {
-        assert!(Keyring::new(signing, keys).is_none(), "{signing} of {keys:?}");
-    }
+    let keys: Vec<_> = (1..=17).map(|id| (id, [1; 32])).collect();
+    let full = Keyring::new(&keys[..MAX_KEYS]).unwrap();
+    assert_eq!(refusal(&full, &signed(&Keyring::new(&keys[6..7]).unwrap(), Kind::Note)), None);
+    assert!(Keyring::new(&keys).is_none());
+    assert!(Keyring::new(&[(1, [1; 32]), (2, [2; 32]), (1, [3; 32])]).is_none());
+    let empty = Keyring::new(&keys[..0]).unwrap();
+    assert_eq!(signed(&empty, Kind::Note), signed(&Keyring::default(), Kind::Note));
 }
 
 /// A secret has 16 to 64 bytes, and an id is not 0.
@@ -190,7 +189,7 @@ fn invalid_keys() {
     for length in 0..=200 {
         let is_valid = (MIN_SECRET..=MAX_SECRET).contains(&length);
         assert_eq!(
-            (Key::new(3, &vec![1; length]).is_some(), Key::new(0, &vec![1; length]).is_some()),
+            (Keyring::new(&[(3, vec![1; length])]).is_some(), Keyring::new(&[(0, vec![1; length])]).is_some()),
             (is_valid, false)
         );
     }
@@ -199,8 +198,7 @@ fn invalid_keys() {
 /// `Debug` shows no secret.
 #[test]
 fn secrets_are_hidden() {
-    let key = Key::new(12, b"correct horse battery staple").unwrap();
-    let keyring = Keyring::new(12, std::slice::from_ref(&key)).unwrap();
-    assert_eq!(format!("{keyring:?}"), "Keyring { signs with: Some(12), accepts: [12] }");
-    assert_eq!(format!("{key:?}"), "Key { id: 12, secret: 28 bytes }");
+    let shown = |secret: &[u8]| format!("{:?}", Keyring::new(&[(12, secret)]).unwrap());
+    assert!(shown(&[0; 16]).contains("12"));
+    assert_eq!(shown(b"correct horse battery staple"), shown(&[0; 16]));
 }

@@ -1,7 +1,7 @@
 //! Packets and keys for several tests.
 
 use flocktime_core::Timestamp;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{Anchor, Echo, Kind, MAX_S, MAX_U, MAX_Y, Packet, State};
 use proptest::prelude::*;
 
@@ -56,13 +56,8 @@ prop_compose! {
     }
 }
 
-/// A key whose secret is one byte, many times.
-pub(crate) fn key(id: u16, byte: u8) -> Key {
-    Key::new(id, &[byte; 32]).expect("a good key")
-}
-
 /// A keyring that signs with the first of these keys and accepts all. The secret of key N is the byte N, 32 times.
 pub(crate) fn ring(ids: &[u16]) -> Keyring {
-    let keys: Vec<Key> = ids.iter().map(|&id| key(id, id as u8)).collect();
-    Keyring::new(ids[0], &keys).expect("good keys")
+    let keys: Vec<_> = ids.iter().map(|&id| (id, [id as u8; 32])).collect();
+    Keyring::new(&keys).expect("good keys")
 }

@@ -18,8 +18,8 @@ fn packets_of_earlier_versions() {
         }
         let version = entry.file_name().into_string().unwrap();
         let stored = |name| file(&format!("tests/compatibility/{version}/{name}"));
-        let (id, key) = parsed_key(stored("flock.key").trim());
-        let (open, keyed) = (Keyring::without_keys(), Keyring::new(id, &[key]).expect("a good key"));
+        let key = parsed_key(stored("flock.key").trim());
+        let (open, keyed) = (Keyring::default(), Keyring::new(&[key]).expect("a good key"));
         for line in stored("packets.txt").lines() {
             let bytes = unhex(line);
             let ring = if bytes[6..8] == [0, 0] { &open } else { &keyed };

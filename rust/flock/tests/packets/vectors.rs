@@ -9,7 +9,7 @@ use std::str::FromStr;
 use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flocktime_core::Timestamp;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{Anchor, Echo, MAX_SIZE, Packet, Refusal, SIZE, encode, from_text, to_text};
 
 type Row = HashMap<String, String>;
@@ -42,17 +42,17 @@ pub(crate) fn unhex(text: &str) -> Vec<u8> {
     (0..text.len()).step_by(2).map(|i| u8::from_str_radix(&text[i..i + 2], 16).expect("hexadecimal")).collect()
 }
 
-/// The id and the key of a text `ID:SECRET`.
-pub(crate) fn parsed_key(text: &str) -> (u16, Key) {
+/// The id and the secret of a text `ID:SECRET`.
+pub(crate) fn parsed_key(text: &str) -> (u16, Vec<u8>) {
     let (id, secret) = text.split_once(':').expect("an id and a secret");
-    let (id, secret) = (id.parse().expect("a number"), URL_SAFE_NO_PAD.decode(secret).expect("base64"));
-    (id, Key::new(id, &secret).expect("a good key"))
+    (id.parse().expect("a number"), URL_SAFE_NO_PAD.decode(secret).expect("base64"))
 }
 
 /// The keys of the receiver. It signs with `id`.
 fn keyring(row: &Row, id: u16) -> Keyring {
-    let keys: Vec<Key> = row["keys"].split_whitespace().map(|text| parsed_key(text).1).collect();
-    if keys.is_empty() { Keyring::without_keys() } else { Keyring::new(id, &keys).expect("good keys") }
+    let mut keys: Vec<_> = row["keys"].split_whitespace().map(parsed_key).collect();
+    keys.sort_by_key(|key| key.0 != id);
+    Keyring::new(&keys).expect("good keys")
 }
 
 /// What a receiver reads from the bytes or the text.

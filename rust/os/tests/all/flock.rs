@@ -10,6 +10,7 @@ use crate::flocks::*;
 use flocktime_core::{OsSource, SteeredSource, TimeSource, Timestamp};
 use flocktime_flock::MAX_PEERS;
 use flocktime_flock::correction::State;
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{Kind, SIZE};
 use flocktime_os::flock::{FlockClock, MemberConfig, MemberError, Status};
 
@@ -160,11 +161,7 @@ fn headers_need_no_socket() {
     let (one, other) = (skewed(5, 0.0), skewed(-5, 0.0));
     let client = start(MemberConfig { listen: None, ..config(1, &one) });
     let server = start(MemberConfig { listen: None, ..config(2, &other) });
-    let both = {
-        use flocktime_flock::keyring::{Key, Keyring};
-        let key = |id: u16| Key::new(id, &[id as u8; 32]).expect("a key");
-        Keyring::new(2, &[key(1), key(2)]).expect("a keyring")
-    };
+    let both = Keyring::new(&[(2, [2; 32]), (1, [1; 32])]).expect("a keyring");
     server.rotate(both.clone()).expect("it runs");
     client.rotate(both).expect("it runs");
     let mut trusted = BTreeSet::new();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 
 use flocktime_core::{OsSource, SkewedSource, TimeSource};
 use flocktime_flock::correction::State;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::{AnchorPolicy, Settings};
 use flocktime_os::flock::{Member, MemberConfig, MemberReport, Transition};
 
@@ -18,8 +18,7 @@ pub(crate) type Skewed = SkewedSource<OsSource>;
 pub(crate) const TIMEOUT: Duration = Duration::from_secs(30);
 
 pub(crate) fn keyring(id: u16) -> Keyring {
-    let secret = [id as u8; 32];
-    Keyring::new(id, &[Key::new(id, &secret).expect("a key")]).expect("a keyring")
+    Keyring::new(&[(id, [id as u8; 32])]).expect("a keyring")
 }
 
 pub(crate) fn skewed(offset_ms: i64, ppm: f64) -> Skewed {

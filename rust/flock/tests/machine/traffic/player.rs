@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flocktime_core::{Discipline, Timestamp};
 use flocktime_flock::correction::State;
-use flocktime_flock::keyring::{Key, Keyring};
+use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::Refusal;
 use flocktime_flock::{AnchorPolicy, HeaderRefusal, Host, Machine, OsTime, PeerReport, Settings};
 
@@ -264,12 +264,9 @@ fn shown_if_any<T: Debug>(value: Option<T>) -> String {
 }
 
 fn keyring(texts: &str) -> Keyring {
-    let parsed = texts.split(',').filter_map(|text| text.split_once(':')).map(|(id, secret)| {
-        let (id, secret) = (number(id), URL_SAFE_NO_PAD.decode(secret).expect("base64"));
-        (id, Key::new(id, &secret).expect("a good key"))
-    });
-    let (ids, keys): (Vec<u16>, Vec<Key>) = parsed.unzip();
-    ids.first().map_or(Keyring::without_keys(), |&first| Keyring::new(first, &keys).expect("good keys"))
+    let parsed = |(id, secret)| (number(id), URL_SAFE_NO_PAD.decode::<&str>(secret).expect("base64"));
+    let keys: Vec<_> = texts.split(',').filter_map(|text| text.split_once(':')).map(parsed).collect();
+    Keyring::new(&keys).expect("good keys")
 }
 
 fn number<T: FromStr<Err: Debug>>(text: &str) -> T {
