@@ -88,8 +88,8 @@ impl ControlLoop {
         self.state.joined()
     }
 
-    pub(crate) fn rate_settled(&self, tuning: &Tuning) -> bool {
-        self.state.rated_rounds() >= tuning.settling_rounds
+    pub(crate) fn rate_settled(&self) -> bool {
+        self.state.rate_settled()
     }
 
     pub(crate) fn suspects_itself(&self) -> bool {
@@ -159,7 +159,7 @@ impl ControlLoop {
             joined: self.state.joined(),
             degraded: self.state.degraded(),
             rejoining: self.state.rejoining(),
-            rate_settled: self.rate_settled(tuning),
+            rate_settled: self.state.rate_settled(),
             os_offset_ns: os.offset_ns(now.l_ns),
         };
         let mut step = step(&voters.iter().map(|voter| voter.vote).collect::<Vec<_>>(), &own, tuning);

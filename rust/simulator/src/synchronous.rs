@@ -33,18 +33,17 @@ pub(crate) fn run(
     let offset =
         |place: u32| seeds.stream(Purpose::OsClock, [place.into(), 0, 0]).normal(scenario.clocks.offset_sd_ms * 1e6);
     let mut clocks: Vec<f64> = (0..scenario.nodes).map(offset).collect();
-    let (mut trace, mut series, mut steps) = (0, Vec::new(), 0);
-    let rounds = (scenario.seconds / tuning.round_s()) as u64;
+    let (mut trace, mut series) = (0, Vec::new());
+    let rounds = scenario.seconds as u64;
     for round in 1..=rounds {
         clocks = after_a_round(&clocks, overlay, round, seeds, &tuning);
-        steps += clocks.len() as u64;
         trace = clocks.iter().fold(trace, |trace, clock| XxHash3_64::oneshot_with_seed(trace, &clock.to_le_bytes()));
-        let t_s = round as f64 * tuning.round_s();
-        series.push(sample(&clocks, t_s));
+        series.push(sample(&clocks, round as f64));
         if !progress(round as f64 / rounds as f64) {
-            return Err(format!("stopped at simulated second {t_s}"));
+            return Err(format!("stopped at simulated second {round}"));
         }
     }
+    let steps = rounds * u64::from(scenario.nodes);
     Ok(Outcome {
         name: scenario.name.clone(),
         nodes: scenario.nodes,
@@ -59,8 +58,7 @@ pub(crate) fn run(
 
 /// The offsets of all clocks from true time after one more round, nanoseconds.
 fn after_a_round(clocks: &[f64], overlay: &Synchronous, round: u64, seeds: Seeds, tuning: &Tuning) -> Vec<f64> {
-    let own =
-        OwnClock { rate: 0.0, joined: true, rate_settled: true, degraded: false, rejoining: false, os_offset_ns: 0.0 };
+    let own = OwnClock { joined: true, rate_settled: true, ..OwnClock::default() };
     let count = clocks.len();
     let next = |(place, &clock): (usize, &f64)| {
         let peers = match overlay {

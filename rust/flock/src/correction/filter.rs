@@ -120,12 +120,7 @@ impl PeerFilter {
     pub fn estimate(&self, now_ns: u64) -> Option<Estimate> {
         let drift = self.rate.map_or(UNKNOWN_RATE, |rate| WANDER + 2.0 * rate.error);
         let aged_error = |sample: &Sample| sample.error_ns + drift * now_ns.abs_diff(sample.at_ns) as f64;
-        let mut chosen = self.best.last()?;
-        for sample in self.best.iter().rev() {
-            if aged_error(sample) < aged_error(chosen) {
-                chosen = sample;
-            }
-        }
+        let chosen = self.best.iter().rev().min_by(|one, other| aged_error(one).total_cmp(&aged_error(other)))?;
         let since_ns = now_ns.wrapping_sub(chosen.at_ns) as i64 as f64;
         let moved_ns = self.rate.map_or(0.0, |rate| rate.value * since_ns) as i64;
         Some(Estimate { offset_ns: chosen.offset_ns.wrapping_add(moved_ns), error_ns: aged_error(chosen) })
@@ -162,20 +157,15 @@ impl PeerFilter {
             return;
         }
         self.doublings += 1;
-        let mut merged = Vec::with_capacity(STRETCHES + 1);
-        for &sample in &self.best {
-            keep_best(&mut merged, sample, SHORTEST_NS << self.doublings);
+        for sample in std::mem::take(&mut self.best) {
+            keep_best(&mut self.best, sample, SHORTEST_NS << self.doublings);
         }
-        self.best = merged;
     }
 
     /// The slope of the weighted least-squares line through the samples. The weight of a sample depends on how much its delay
     /// exceeds the shortest one: that part was queueing, in an unknown direction.
     fn measured_rate(&self) -> Option<Rate> {
-        let (first, rest) = self.best.split_first()?;
-        if rest.len() < 2 {
-            return None;
-        }
+        let [first, _, _, ..] = self.best[..] else { return None };
         let least_ns = self.least_error_ns()?;
         let point = |sample: &Sample| {
             let noise_ns = sample.error_ns - least_ns + 0.05 * least_ns + READING_NOISE_NS;
@@ -199,7 +189,7 @@ impl PeerFilter {
         // If the residuals are larger than the assumed noise explains, the error of the rate is larger too.
         let residual =
             |(x, y, w): (f64, f64, f64)| w * (y - mean_y - value * (x - mean_x)) * (y - mean_y - value * (x - mean_x));
-        let excess = self.best.iter().map(point).map(residual).sum::<f64>() / (rest.len() - 1) as f64;
+        let excess = self.best.iter().map(point).map(residual).sum::<f64>() / (self.best.len() - 2) as f64;
         let rate = Rate { value, error: (excess.max(1.0) / sxx).sqrt() };
         (rate.error <= USABLE_RATE_ERROR && rate.value.abs() <= 2.0 * UNKNOWN_RATE).then_some(rate)
     }

@@ -14,20 +14,18 @@ const MOST: f64 = 0.6;
 const MOST_MARGIN: f64 = 1.2;
 
 /// The median, and a gate of three standard deviations around it. The deviation is estimated as 1.4826 times the median absolute
-/// deviation, which is exact for normal noise (Hampel 1974). `None` without values.
+/// deviation, which is exact for normal noise (Hampel 1974). There has to be a value.
 ///
 /// The gate also holds three of five values if they lie within `reach`. Otherwise, where two halves of a flock meet again, each
 /// would exclude the other. Fewer than two wrong values of five cannot widen it in this way, and more cannot widen it beyond
 /// `reach`. If the middle two values are farther apart than `tie`, the larger one is the centre.
-pub(super) fn gate(values: &[f64], narrowest: f64, widest: f64, reach: f64, tie: f64) -> Option<Gate> {
-    let mut sorted = values.to_vec();
-    sorted.sort_by(f64::total_cmp);
-    let centre = snapped_median(&sorted, tie)?;
-    let mut distances: Vec<f64> = values.iter().map(|value| (value - centre).abs()).collect();
-    distances.sort_by(f64::total_cmp);
+pub(super) fn gate(values: &[f64], narrowest: f64, widest: f64, reach: f64, tie: f64) -> Gate {
+    let (lower, upper) = middle_two(&sorted(values.to_vec()));
+    let centre = if lower.abs() <= upper.abs() && upper - lower <= tie { lower } else { upper };
+    let distances = sorted(values.iter().map(|value| (value - centre).abs()).collect());
     let deviation = 3.0 * 1.4826 * median(&distances);
-    let most = MOST_MARGIN * distances[((distances.len() as f64 * MOST) as usize).min(distances.len() - 1)];
-    Some(Gate { centre, width: deviation.max(most.min(reach)).max(narrowest).min(widest) })
+    let most = MOST_MARGIN * distances[(distances.len() as f64 * MOST) as usize];
+    Gate { centre, width: deviation.max(most.min(reach)).max(narrowest).min(widest) }
 }
 
 impl Gate {
@@ -48,21 +46,18 @@ impl Gate {
     }
 }
 
-fn snapped_median(sorted: &[f64], tie: f64) -> Option<f64> {
-    let upper = *sorted.get(sorted.len() / 2)?;
-    if sorted.len() % 2 == 1 {
-        return Some(upper);
-    }
-    let lower = sorted[sorted.len() / 2 - 1];
-    Some(if lower.abs() <= upper.abs() && upper - lower <= tie { lower } else { upper })
+pub(super) fn sorted(mut values: Vec<f64>) -> Vec<f64> {
+    values.sort_by(f64::total_cmp);
+    values
 }
 
-/// The median; 0 without values.
+/// For an odd number of values, both are the same one.
+fn middle_two(sorted: &[f64]) -> (f64, f64) {
+    (sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
+}
+
+/// There has to be a value.
 pub(super) fn median(sorted: &[f64]) -> f64 {
-    let half = sorted.len() / 2;
-    match sorted.len() {
-        0 => 0.0,
-        odd if odd % 2 == 1 => sorted[half],
-        _ => f64::midpoint(sorted[half - 1], sorted[half]),
-    }
+    let (lower, upper) = middle_two(sorted);
+    f64::midpoint(lower, upper)
 }

@@ -7,6 +7,10 @@ use super::{Step, Tuning};
 const LASTING_ROUNDS: u32 = 3;
 /// After so many rounds far from a quorum, the quorum is trusted more than this member's own OS clock.
 const REJOIN_ROUNDS: u32 = 10;
+/// A member becomes synchronised if it stays close to the flock for so many rounds.
+const CLOSE_ROUNDS: u32 = 10;
+/// A member follows measured rates faster in so many first rounds.
+const SETTLING_ROUNDS: u32 = 30;
 
 /// The state of a member. The numbers are those in packets.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord, Default)]
@@ -88,19 +92,17 @@ impl StateRule {
         } else {
             self.far = 0;
             // Without a quorum for long, the few remaining members have to agree by themselves.
-            self.degraded = self.degraded && self.without_quorum < tuning.close_rounds;
+            self.degraded = self.degraded && self.without_quorum < CLOSE_ROUNDS;
         }
         // A synchronised member stays so through a few bad rounds, unless it is alone or the votes are divided.
-        let stays = self.state == State::Synchronised
-            && self.apart < tuning.close_rounds
-            && self.without_votes < tuning.close_rounds;
+        let stays = self.state == State::Synchronised && self.apart < CLOSE_ROUNDS && self.without_votes < CLOSE_ROUNDS;
         self.state = if heard == 0 && (self.without_votes >= LASTING_ROUNDS || self.state == State::Alone) {
             State::Alone
         } else if step.undecided {
             State::Undecided
         } else if self.degraded {
             State::Degraded
-        } else if self.close >= tuning.close_rounds || stays {
+        } else if self.close >= CLOSE_ROUNDS || stays {
             self.joined = true;
             State::Synchronised
         } else {
@@ -119,9 +121,9 @@ impl StateRule {
         self.joined
     }
 
-    /// The number of rounds in which rates were measured.
-    pub fn rated_rounds(&self) -> u32 {
-        self.rated
+    /// Whether the member has followed measured rates for a while.
+    pub fn rate_settled(&self) -> bool {
+        self.rated >= SETTLING_ROUNDS
     }
 
     /// Whether the member is far from a quorum and shows the quorum's time.

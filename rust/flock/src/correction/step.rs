@@ -1,7 +1,7 @@
 //! The correction that a member calculates once a round.
 
 use super::Tuning;
-use super::robust::{Gate, gate, median};
+use super::robust::{Gate, gate, median, sorted};
 
 /// The number of votes that may make a clock jump. With fewer, nothing tells which clock is wrong.
 pub(super) const QUORUM: usize = 3;
@@ -18,7 +18,7 @@ pub struct Vote {
 }
 
 /// This member's own clock before the round. [`StateRule`](super::StateRule) keeps most of it.
-#[derive(Clone, Copy, Debug, PartialEq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[allow(clippy::struct_excessive_bools, reason = "independent facts, each from `StateRule`")]
 pub struct OwnClock {
     /// The present rate correction.
@@ -98,7 +98,8 @@ pub fn step(votes: &[Vote], own: &OwnClock, tuning: &Tuning) -> Step {
         outcome.offset_ns = gate.mean(&offsets);
         correct(&mut outcome, own, tuning);
     }
-    outcome.error_ns = outcome.offset_ns.abs() + typical_error(votes, &outcome.outside);
+    let errors = sorted(votes.iter().filter(|vote| gate.admits(vote.offset_ns)).map(|vote| vote.error_ns).collect());
+    outcome.error_ns = outcome.offset_ns.abs() + if errors.is_empty() { 0.0 } else { median(&errors) };
     outcome
 }
 
@@ -114,7 +115,7 @@ fn flock_gate(offsets: &[f64], own: &OwnClock, tuning: &Tuning) -> Gate {
     } else {
         (tuning.max_drift_ns, f64::INFINITY, f64::INFINITY)
     };
-    gate(offsets, tuning.gate_min_ns, widest, reach, tie).unwrap_or(Gate { centre: 0.0, width: widest })
+    gate(offsets, tuning.gate_min_ns, widest, reach, tie)
 }
 
 /// Slews, or jumps where that is allowed.
@@ -142,15 +143,8 @@ fn agreed_rate(votes: &[Vote], own: &OwnClock, tuning: &Tuning) -> f64 {
         return own.rate;
     }
     rates.push(own.rate);
-    let Some(gate) = gate(&rates, 2e-6, 100e-6, f64::INFINITY, f64::INFINITY) else { return own.rate };
+    let gate = gate(&rates, 2e-6, 100e-6, f64::INFINITY, f64::INFINITY);
     let gain = if own.rate_settled { tuning.rate_gain } else { tuning.rate_gain_settling };
     let towards = own.rate + gain * (gate.mean(&rates) - own.rate) - tuning.rate_leak * own.rate;
     towards.clamp(-tuning.rate_max, tuning.rate_max)
-}
-
-fn typical_error(votes: &[Vote], outside: &[bool]) -> f64 {
-    let inside = votes.iter().zip(outside).filter(|&(_, &outside)| !outside);
-    let mut errors: Vec<f64> = inside.map(|(vote, _)| vote.error_ns).collect();
-    errors.sort_by(f64::total_cmp);
-    median(&errors)
 }

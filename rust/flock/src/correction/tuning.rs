@@ -3,7 +3,7 @@
 use serde::Deserialize;
 
 /// How a round corrects the clock. A flock runs with `Tuning::default()`, except for the length of a round and the drift limit.
-/// Scenarios of the simulator may also set the others, except for numbers of rounds.
+/// Scenarios of the simulator may also set the others.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Tuning {
@@ -19,9 +19,6 @@ pub struct Tuning {
     pub rate_leak: f64,
     /// `rate_gain` in the first rounds in which rates are known.
     pub rate_gain_settling: f64,
-    /// The number of those rounds.
-    #[serde(skip)]
-    pub settling_rounds: u32,
     /// The share of the offset from UTC that a second slews away.
     pub utc_gain: f64,
     /// The smallest gate, nanoseconds. Smaller differences are noise.
@@ -47,11 +44,8 @@ pub struct Tuning {
     pub jump_joined_ns: f64,
     /// The drift limit: how far apart members may be and still count as one flock, nanoseconds.
     pub max_drift_ns: f64,
-    /// A member becomes synchronised if it stays within this offset of the flock, nanoseconds…
+    /// A member becomes synchronised if it stays within this offset of the flock for ten rounds, nanoseconds.
     pub close_ns: f64,
-    /// … for so many rounds.
-    #[serde(skip)]
-    pub close_rounds: u32,
 }
 
 impl Default for Tuning {
@@ -62,7 +56,6 @@ impl Default for Tuning {
             rate_gain: 0.1,
             rate_leak: 1e-5,
             rate_gain_settling: 0.5,
-            settling_rounds: 30,
             utc_gain: 0.02,
             gate_min_ns: 50e3,
             gate_max_ns: 1e6,
@@ -76,14 +69,6 @@ impl Default for Tuning {
             jump_joined_ns: 128e6,
             max_drift_ns: 500e6,
             close_ns: 1e6,
-            close_rounds: 10,
         }
-    }
-}
-
-impl Tuning {
-    /// The length of a round, seconds.
-    pub fn round_s(&self) -> f64 {
-        self.round_ns as f64 / 1e9
     }
 }

@@ -28,8 +28,7 @@ pub fn utc_step(estimates: &[Measured], neighbours: &[f64], own: f64, tuning: &T
     let estimate = agreed_estimate(estimates);
     let mut slews = neighbours.to_vec();
     slews.push(own);
-    let common =
-        gate(&slews, 1e-6, 2.0 * tuning.utc_max, f64::INFINITY, f64::INFINITY).map_or(own, |gate| gate.mean(&slews));
+    let common = gate(&slews, 1e-6, 2.0 * tuning.utc_max, f64::INFINITY, f64::INFINITY).mean(&slews);
     let target = estimate.map_or(0.0, |utc| tuning.utc_gain * utc.ns / 1e9);
     let target = target.clamp(-tuning.utc_max, tuning.utc_max);
     let slew = (common + tuning.utc_share * (target - common)).clamp(-tuning.utc_max, tuning.utc_max);
@@ -45,7 +44,7 @@ fn agreed_estimate(estimates: &[Measured]) -> Option<Measured> {
         return None;
     }
     let offsets: Vec<f64> = agreeing.iter().map(|utc| utc.ns).collect();
-    let centre = gate(&offsets, 0.0, f64::INFINITY, f64::INFINITY, f64::INFINITY)?.centre;
+    let centre = gate(&offsets, 0.0, f64::INFINITY, f64::INFINITY, f64::INFINITY).centre;
     let error_ns = agreeing.iter().map(|utc| utc.error_ns).fold(f64::INFINITY, f64::min) + HOP_ERROR_NS;
     (error_ns <= MAX_UTC_ERROR_NS).then_some(Measured { ns: centre.clamp(low, high), error_ns })
 }

@@ -148,7 +148,7 @@ impl Machine {
 
     /// See [`Report::rate_settled`].
     pub fn rate_settled(&self) -> bool {
-        self.control.rate_settled(&self.settings.tuning)
+        self.control.rate_settled()
     }
 
     /// The peers with a wrong clock or OS clock.
