@@ -16,7 +16,7 @@ use crate::host::Host;
 use crate::keyring::Keyring;
 use crate::packet::{self, Echo, Kind, MAX_S, MAX_U, MAX_Y, Packet, SIZE};
 use crate::partners::Partners;
-use crate::peer::{Measurement, Route};
+use crate::peer::{Measurement, Process, Route};
 use crate::peers::{Peers, Proof};
 use crate::refused::RefusedSenders;
 use crate::schedule::Schedule;
@@ -119,7 +119,7 @@ impl Machine {
         let Self { settings, peers, control, utc, counters, .. } = self;
         let (round, tuning) = (self.schedule.round(), &settings.tuning);
         let now = Now { h_ns: now_ns, l_ns: control.discipline().at(now_ns) };
-        peers.measure_offsets(round, now);
+        peers.measure_offsets(round, now, tuning.round_ns);
         let voters = peers.choose_voters(round, control.is_settled());
         let decision = control.decide(&voters, peers.heard(round).count(), now, &os, tuning);
         peers.own_clock_moved(decision.moved_ns);
@@ -220,8 +220,8 @@ impl Machine {
 
     fn accept(&mut self, route: &Route, packet: &Packet, received_ns: u64) {
         self.counters.accepted += 1;
-        let (round, round_ns) = (self.schedule.round(), self.settings.tuning.round_ns);
-        match self.peers.accept(route, packet, received_ns, round, round_ns) {
+        let Some(peer) = self.peers.get_mut(route) else { return };
+        match peer.accept(packet, received_ns, self.schedule.round()) {
             Measurement::None => {}
             Measurement::Impossible => self.counters.impossible += 1,
             Measurement::Sample => self.counters.samples += 1,
@@ -259,7 +259,7 @@ impl Machine {
     fn packet_for(&mut self, to: &Route, kind: Kind, host: &impl Host) -> [u8; SIZE] {
         let nonce = host.random().max(1);
         let timestamp = self.timestamp_for(to, host);
-        let echo = self.peers.get(to).and_then(|peer| peer.process.as_ref()).map(|process| process.echo);
+        let echo = self.peers.get(to).and_then(|peer| peer.process.as_ref()).map(Process::echo);
         let sent_ns = host.raw_ns();
         let nonce = self.peers.send(to, nonce, sent_ns);
         self.write(kind, nonce, echo, timestamp, sent_ns, host)

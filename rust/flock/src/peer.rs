@@ -7,7 +7,7 @@ use crate::correction::{Exchange, Measured, PeerFilter};
 use flocktime_core::Discipline;
 
 use crate::control::Now;
-use crate::packet::{Anchor, Echo, Packet, State};
+use crate::packet::{Echo, Packet};
 use crate::replay_window::ReplayWindow;
 
 /// How a peer is reached or recognised. Each route is one peer.
@@ -116,20 +116,14 @@ pub(crate) struct Peer {
 /// A verified process: what it has published, and what was measured.
 #[derive(Clone, Debug)]
 pub(crate) struct Process {
-    pub(crate) node: u64,
-    pub(crate) incarnation: u64,
-    pub(crate) origin: u64,
+    /// Its packet with the highest sequence number.
+    pub(crate) latest: Packet,
+    /// When that arrived, by this member's oscillator.
+    pub(crate) heard_ns: u64,
+    pub(crate) heard_round: u64,
+    pub(crate) since_round: u64,
     pub(crate) window: ReplayWindow,
     pub(crate) filter: PeerFilter,
-    /// Its disciplined clock, as a line over its own oscillator.
-    pub(crate) line: Discipline,
-    pub(crate) state: State,
-    pub(crate) anchor: Option<Anchor>,
-    pub(crate) since_round: u64,
-    pub(crate) heard_round: u64,
-    pub(crate) heard_ns: u64,
-    /// What the next packet to it echoes.
-    pub(crate) echo: Echo,
     /// Rises in rounds in which its clock is wrong, and falls in others.
     pub(crate) suspicion: u32,
     /// The same for its OS clock.
@@ -161,76 +155,62 @@ impl Peer {
 
     /// The verified process, if it has sent this packet.
     pub(crate) fn sender_of(&self, packet: &Packet) -> Option<&Process> {
-        self.process.as_ref().filter(|process| process.ids() == packet.ids())
+        self.process.as_ref().filter(|process| process.latest.ids() == packet.ids())
     }
 
-    /// Accepts a packet whose sender has proven to be there. A new process on this route begins without history, except for the
-    /// suspicion against the previous one.
-    pub(crate) fn admit(&mut self, packet: &Packet, round: u64) {
-        if let Some(process) = self.process.as_mut().filter(|process| process.ids() == packet.ids()) {
-            process.window.admit(packet.sequence);
-            return;
-        }
-        self.verified += 1;
-        self.process = Some(Process {
-            node: packet.node,
-            incarnation: packet.incarnation,
-            origin: packet.origin,
-            window: ReplayWindow::since(packet.sequence),
-            filter: PeerFilter::default(),
-            line: Discipline::default(),
-            state: packet.state,
-            anchor: None,
-            since_round: round,
-            heard_round: round,
-            heard_ns: 0,
-            echo: Echo { nonce: packet.nonce, received_ns: 0 },
-            suspicion: self.process.as_ref().map_or(0, |process| process.suspicion),
-            os_suspicion: self.process.as_ref().map_or(0, |process| process.os_suspicion),
-            os_offset_ns: packet.is_os_offset.then_some(packet.os_offset_ns),
-            jumped_round: None,
-            offset: None,
-            voted: false,
-        });
+    /// The round of its latest packet, or else that in which it was met.
+    pub(crate) fn heard_round(&self) -> u64 {
+        self.process.as_ref().map_or(self.since_round, |process| process.heard_round)
     }
 
-    /// Uses the content of an accepted packet that arrived at `received_ns`.
-    pub(crate) fn hear(&mut self, packet: &Packet, received_ns: u64, round: u64, round_ns: u64) -> Measurement {
-        let Some(process) = &mut self.process else { return Measurement::None };
-        let exchange = packet.echo.and_then(|echo| {
-            let t0 = self.nonces.close(echo.nonce)?;
-            Some(Exchange { t0, t1: echo.received_ns, t2: packet.tx_h_ns, t3: received_ns })
-        });
-        let measurement = exchange.map_or(Measurement::None, |exchange| process.measure(exchange, round));
+    /// Uses a packet that arrived at `received_ns`, and whose sender has proven to be there.
+    pub(crate) fn accept(&mut self, packet: &Packet, received_ns: u64, round: u64) -> Measurement {
+        let process = match &mut self.process {
+            Some(known) if known.latest.ids() == packet.ids() => known,
+            former => {
+                self.verified += 1;
+                former.insert(Process::new(packet, received_ns, round, former.as_ref()))
+            }
+        };
+        process.window.admit(packet.sequence);
         if packet.sequence >= process.window.latest() {
-            process.line = Discipline {
-                h0_ns: packet.tx_h_ns,
-                l0_ns: packet.tx_l_ns,
-                y: packet.y,
-                s: packet.s,
-                u: packet.u,
-                slew_ns: round_ns, // until about its next round
-            };
-            process.state = packet.state;
+            (process.latest, process.heard_ns, process.heard_round) = (*packet, received_ns, round);
             if packet.is_os_offset || process.os_offset_ns.is_some() {
                 process.os_offset_ns = Some(packet.os_offset_ns);
             }
-            process.anchor = packet.anchor;
-            process.heard_round = round;
-            process.heard_ns = received_ns;
-            process.echo = Echo { nonce: packet.nonce, received_ns };
         }
-        measurement
+        let Some(echo) = packet.echo else { return Measurement::None };
+        let Some(t0) = self.nonces.close(echo.nonce) else { return Measurement::None };
+        process.measure(Exchange { t0, t1: echo.received_ns, t2: packet.tx_h_ns, t3: received_ns }, round)
     }
 }
 
 impl Process {
-    pub(crate) fn is_heard(&self, round: u64) -> bool {
-        round - self.heard_round <= HEARD_ROUNDS
+    /// It begins without history, except for the suspicion against the former process on its route.
+    fn new(first: &Packet, received_ns: u64, round: u64, former: Option<&Self>) -> Self {
+        Self {
+            latest: *first,
+            heard_ns: received_ns,
+            heard_round: round,
+            since_round: round,
+            window: ReplayWindow::since(first.sequence),
+            filter: PeerFilter::default(),
+            suspicion: former.map_or(0, |former| former.suspicion),
+            os_suspicion: former.map_or(0, |former| former.os_suspicion),
+            os_offset_ns: None,
+            jumped_round: None,
+            offset: None,
+            voted: false,
+        }
     }
 
-    fn ids(&self) -> (u64, u64, u64) {
-        (self.incarnation, self.node, self.origin)
+    /// What the next packet to it echoes.
+    pub(crate) fn echo(&self) -> Echo {
+        Echo { nonce: self.latest.nonce, received_ns: self.heard_ns }
+    }
+
+    pub(crate) fn is_heard(&self, round: u64) -> bool {
+        round - self.heard_round <= HEARD_ROUNDS
     }
 
     fn measure(&mut self, exchange: Exchange, round: u64) -> Measurement {
@@ -243,9 +223,12 @@ impl Process {
         Measurement::Jump
     }
 
-    pub(crate) fn offset_at(&self, now: Now) -> Option<Measured> {
+    /// Its disciplined clock minus this member's. Its slews last for `round_ns`, until about its next round.
+    pub(crate) fn offset_at(&self, now: Now, round_ns: u64) -> Option<Measured> {
         let oscillator = self.filter.estimate(now.h_ns)?;
-        let its_ns = self.line.at(now.h_ns.wrapping_add_signed(oscillator.offset_ns));
+        let Packet { tx_h_ns, tx_l_ns, y, s, u, .. } = self.latest;
+        let line = Discipline { h0_ns: tx_h_ns, l0_ns: tx_l_ns, y, s, u, slew_ns: round_ns };
+        let its_ns = line.at(now.h_ns.wrapping_add_signed(oscillator.offset_ns));
         Some(Measured { ns: (i128::from(its_ns) - i128::from(now.l_ns)) as f64, error_ns: oscillator.error_ns })
     }
 }

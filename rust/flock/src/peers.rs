@@ -8,7 +8,7 @@ use crate::correction::Estimate;
 
 use crate::packet::Packet;
 use crate::partners::Partners;
-use crate::peer::{Measurement, Peer, Process, Route, SentNonces};
+use crate::peer::{Peer, Process, Route, SentNonces};
 use crate::settings::MAX_PEERS;
 
 pub(crate) use round::{SUSPECT, SUSPICION_STEP, Voter, next_suspicion, one_of_each_origin};
@@ -44,7 +44,7 @@ impl Peers {
         self.index.get(route).map(|&place| &self.list[place])
     }
 
-    fn get_mut(&mut self, route: &Route) -> Option<&mut Peer> {
+    pub(crate) fn get_mut(&mut self, route: &Route) -> Option<&mut Peer> {
         self.index.get(route).map(|&place| &mut self.list[place])
     }
 
@@ -102,8 +102,7 @@ impl Peers {
     /// Forgets peers that were silent for ten minutes, except for partners.
     pub(crate) fn forget_silent(&mut self, round: u64, partners: &Partners) {
         let stays = |peer: &Peer| {
-            let heard_round = peer.process.as_ref().map_or(peer.since_round, |process| process.heard_round);
-            heard_round >= round.saturating_sub(FORGET_ROUNDS)
+            peer.heard_round() >= round.saturating_sub(FORGET_ROUNDS)
                 || matches!(&peer.route, Route::Address(address) if partners.contains_or_lost(*address))
         };
         if self.list.iter().all(stays) {
@@ -156,19 +155,5 @@ impl Peers {
             None => peer.nonces.is_open(echoed),
         };
         if valid { Proof::Valid } else { Proof::Missing }
-    }
-
-    /// Uses a packet whose sender has proven to be there.
-    pub(crate) fn accept(
-        &mut self,
-        route: &Route,
-        packet: &Packet,
-        received_ns: u64,
-        round: u64,
-        round_ns: u64,
-    ) -> Measurement {
-        let Some(peer) = self.get_mut(route) else { return Measurement::None };
-        peer.admit(packet, round);
-        peer.hear(packet, received_ns, round, round_ns)
     }
 }

@@ -120,9 +120,8 @@ pub(crate) fn own_estimate(policy: AnchorPolicy, os: &OsTime, late_ns: u64, now:
 /// What the peers say, one for each origin but `except`. Useless reports are dropped before hops are compared, so that they cannot
 /// displace better ones.
 fn claims(peers: &Peers, except: Option<u64>, now: Now, round_ns: f64) -> Vec<Claim> {
-    let processes = peers.iter().enumerate().filter_map(|(place, peer)| Some((place, peer.process.as_ref()?)));
-    let useful = processes.filter(|(_, process)| {
-        Some(process.origin) != except && process.suspicion < SUSPECT && heard_estimate(process).is_some()
+    let useful = peers.measured().filter(|(_, process)| {
+        Some(process.latest.origin) != except && process.suspicion < SUSPECT && heard_estimate(process).is_some()
     });
     let claim = |(_, process)| {
         let (hops, estimate) = heard_estimate(process)?;
@@ -132,7 +131,7 @@ fn claims(peers: &Peers, except: Option<u64>, now: Now, round_ns: f64) -> Vec<Cl
 }
 
 fn heard_estimate(process: &Process) -> Option<(u8, Measured)> {
-    let (anchor, Measured { ns, error_ns }) = (process.anchor?, process.offset?);
+    let (anchor, Measured { ns, error_ns }) = (process.latest.anchor?, process.offset?);
     let error_ns = anchor.error_ns as f64 + error_ns;
     let estimate = Measured { ns: anchor.offset_ns as f64 + ns, error_ns };
     (anchor.hops <= MAX_HOPS && error_ns <= MAX_UTC_ERROR_NS).then_some((anchor.hops, estimate))
@@ -141,9 +140,9 @@ fn heard_estimate(process: &Process) -> Option<(u8, Measured)> {
 /// The range of UTC minus L, if the peer was right when it sent its latest packet. Since then, UTC is measured with the peer's
 /// oscillator, because its disciplined clock may have been corrected.
 fn heard_span_ns(process: &Process, now: Now, round_ns: f64) -> Option<(f64, f64)> {
-    let (anchor, oscillator, line) = (process.anchor?, process.filter.estimate(now.h_ns)?, &process.line);
-    let age_ns = now.h_ns.wrapping_add_signed(oscillator.offset_ns).saturating_sub(line.h0_ns);
-    let utc_ns = i128::from(line.l0_ns) + i128::from(anchor.offset_ns) + i128::from(age_ns);
+    let (anchor, oscillator) = (process.latest.anchor?, process.filter.estimate(now.h_ns)?);
+    let age_ns = now.h_ns.wrapping_add_signed(oscillator.offset_ns).saturating_sub(process.latest.tx_h_ns);
+    let utc_ns = i128::from(process.latest.tx_l_ns) + i128::from(anchor.offset_ns) + i128::from(age_ns);
     let drifted_ns = DRIFT * (age_ns as f64 + AGE_ROUNDS * round_ns);
     let error_ns = anchor.error_ns as f64 + CAUTION * oscillator.error_ns + drifted_ns;
     Some(Measured { ns: (utc_ns - i128::from(now.l_ns)) as f64, error_ns }.span_ns())

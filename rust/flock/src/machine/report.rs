@@ -138,8 +138,8 @@ impl Machine {
     }
 
     fn shared_origins(&self) -> usize {
-        let heard = self.peers.heard(self.schedule.round());
-        let mut processes: Vec<(u64, u64)> = heard.map(|process| (process.origin, process.incarnation)).collect();
+        let heard = self.peers.heard(self.schedule.round()).map(|process| &process.latest);
+        let mut processes: Vec<(u64, u64)> = heard.map(|packet| (packet.origin, packet.incarnation)).collect();
         processes.push((self.settings.origin, self.settings.incarnation));
         processes.sort_unstable();
         processes.dedup();
@@ -157,7 +157,7 @@ impl Machine {
             let process = peer.process.as_ref().filter(|process| process.is_wrong())?;
             Some(WrongPeer {
                 route: peer.route.clone(),
-                node: process.node,
+                node: process.latest.node,
                 offset_ns: process.offset.map(|offset| offset.ns),
                 os_offset_ns: process.wrong_os_offset_ns(),
             })
@@ -176,9 +176,9 @@ fn report_peer(peer: &Peer, round: u64) -> PeerReport {
     };
     PeerReport {
         route: peer.route.clone(),
-        node: process.map(|process| process.node),
-        origin: process.map(|process| process.origin),
-        state: process.map(|process| process.state),
+        node: process.map(|process| process.latest.node),
+        origin: process.map(|process| process.latest.origin),
+        state: process.map(|process| process.latest.state),
         offset_ns: offset.map(|offset| offset.ns),
         os_offset_ns: process.and_then(Process::wrong_os_offset_ns),
         error_ns: offset.map(|offset| offset.error_ns),
@@ -186,7 +186,7 @@ fn report_peer(peer: &Peer, round: u64) -> PeerReport {
         rate: process.and_then(|process| process.filter.rate()).map(|rate| rate.value),
         voted: process.is_some_and(|process| process.voted),
         verdict: process.map_or(Verdict::Silent, verdict),
-        silent_rounds: round - process.map_or(peer.since_round, |process| process.heard_round),
+        silent_rounds: round - peer.heard_round(),
         oscillator_jumps: process.map_or(0, |process| process.filter.jumps()),
     }
 }

@@ -47,14 +47,14 @@ pub(crate) fn next_suspicion(suspicion: u32, wrong: bool) -> u32 {
 
 /// For each origin, the process that has been known longest. A later one that claims the same origin cannot take its vote.
 pub(crate) fn one_of_each_origin(mut processes: Vec<(usize, &Process)>) -> Vec<(usize, &Process)> {
-    processes.sort_unstable_by_key(|(place, process)| (process.origin, process.since_round, *place));
-    processes.dedup_by_key(|(_, process)| process.origin);
+    processes.sort_unstable_by_key(|(place, process)| (process.latest.origin, process.since_round, *place));
+    processes.dedup_by_key(|(_, process)| process.latest.origin);
     processes
 }
 
 impl Peers {
     /// The peers whose offset is known, with their places in the list.
-    fn measured(&self) -> impl Iterator<Item = (usize, &Process)> {
+    pub(crate) fn measured(&self) -> impl Iterator<Item = (usize, &Process)> {
         let processes = self.list.iter().enumerate().filter_map(|(place, peer)| Some((place, peer.process.as_ref()?)));
         processes.filter(|(_, process)| process.offset.is_some())
     }
@@ -64,9 +64,9 @@ impl Peers {
     }
 
     /// Measures the offset of each peer's disciplined clock from this member's.
-    pub(crate) fn measure_offsets(&mut self, round: u64, now: Now) {
+    pub(crate) fn measure_offsets(&mut self, round: u64, now: Now, round_ns: u64) {
         for process in self.processes_mut() {
-            process.offset = if process.is_heard(round) { process.offset_at(now) } else { None };
+            process.offset = if process.is_heard(round) { process.offset_at(now, round_ns) } else { None };
             process.voted = false;
         }
     }
@@ -87,7 +87,7 @@ impl Peers {
         };
         let synchronised = those(&|process| process.is_synchronised() && process.known_rounds() >= KNOWN_ROUNDS);
         let all = those(&|process| {
-            let steers = !matches!(process.state, State::Degraded | State::Monitoring);
+            let steers = !matches!(process.latest.state, State::Degraded | State::Monitoring);
             let recent = process.is_synchronised() || round - process.heard_round <= HEARD_ROUNDS_MOVING;
             steers && recent && process.known_rounds() >= KNOWN_ROUNDS_COLD
         });
@@ -170,7 +170,7 @@ impl Process {
     }
 
     fn is_synchronised(&self) -> bool {
-        self.state == State::Synchronised
+        self.latest.state == State::Synchronised
     }
 
     /// The number of rounds from its verification to its latest packet.
@@ -180,11 +180,11 @@ impl Process {
 
     fn as_voter(&self) -> Option<Voter> {
         let Measured { ns, error_ns } = self.offset?;
-        let rate = self.filter.rate().map(|rate| rate.value + self.line.y + rate.value * self.line.y);
+        let rate = self.filter.rate().map(|rate| rate.value + self.latest.y + rate.value * self.latest.y);
         Some(Voter {
             vote: Vote { offset_ns: ns, error_ns, rate },
             synchronised: self.is_synchronised(),
-            utc_slew: self.line.u,
+            utc_slew: self.latest.u,
         })
     }
 }
