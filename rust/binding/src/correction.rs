@@ -30,8 +30,8 @@ pub(crate) fn correction<'py>(
     let joined = synchronised.or(true, |value| checked_bool("synchronised", value))?;
     let os_offset_us = os_offset_us.or(0.0, |value| checked_number("os_offset_us", value, MAX_OFFSET_US))?;
     let max_drift_us = max_drift.or(500_000, |value| seconds_us("max_drift", value, false))?;
-    let (rate, os_offset_ns) = (rate_ppm / 1e6, os_offset_us * 1e3);
-    let own = OwnClock { rate, joined, rate_settled: joined, os_offset_ns, ..OwnClock::default() };
+    let rate = rate_ppm / 1e6;
+    let own = OwnClock { rate, joined, rate_settled: joined, os_offset_ns: os_offset_us * 1e3, ..OwnClock::default() };
     let step = step(&votes, &own, &Tuning { max_drift_ns: max_drift_us as f64 * 1e3, ..Tuning::default() });
     imported!(py, MODULE, "Correction")?.call1((
         step.offset_ns / 1e3,

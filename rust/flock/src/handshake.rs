@@ -7,7 +7,7 @@ use hmac::{Hmac, Mac};
 use sha2::Sha256;
 
 use crate::keyring;
-use crate::packet::Packet;
+use crate::packet::{Echo, Packet};
 
 /// The number of unknown senders that get a reply in one round.
 const REPLIES: u32 = 256;
@@ -65,26 +65,11 @@ impl Handshakes {
         may
     }
 
-    /// The cookie for the sender of this packet. `verified` is how many senders this address has proven so far: a new one makes the
-    /// cookies of the previous one void.
-    pub(crate) fn cookie(&self, from: SocketAddr, packet: &Packet, verified: u64, round: u64) -> u64 {
-        self.cookie_of(from, packet, verified, round / PERIOD_ROUNDS)
-    }
-
-    /// Whether this nonce is a valid cookie for the sender of this packet. From now on it is used up.
-    pub(crate) fn accept_cookie(
-        &mut self,
-        nonce: u64,
-        from: SocketAddr,
-        packet: &Packet,
-        verified: u64,
-        round: u64,
-    ) -> bool {
-        let period = round / PERIOD_ROUNDS;
-        let valid = nonce != 0
-            && (nonce == self.cookie_of(from, packet, verified, period)
-                || (period > 0 && nonce == self.cookie_of(from, packet, verified, period - 1)));
-        if !valid {
+    /// Whether this packet echoes a valid cookie for its sender. From now on that is used up.
+    pub(crate) fn accept_cookie(&mut self, from: SocketAddr, packet: &Packet, verified: u64, round: u64) -> bool {
+        let Some(Echo { nonce, .. }) = packet.echo else { return false };
+        let is_of = |round| nonce == self.cookie(from, packet, verified, round);
+        if !is_of(round) && !round.checked_sub(PERIOD_ROUNDS).is_some_and(is_of) {
             return false;
         }
         while self.used.front().is_some_and(|&(used_round, _)| used_round + 2 * PERIOD_ROUNDS <= round) {
@@ -97,14 +82,16 @@ impl Handshakes {
         new
     }
 
-    fn cookie_of(&self, from: SocketAddr, packet: &Packet, verified: u64, period: u64) -> u64 {
+    /// The cookie for the sender of this packet. `verified` is how many senders this address has proven so far: a new one makes the
+    /// cookies of the previous one void.
+    pub(crate) fn cookie(&self, from: SocketAddr, packet: &Packet, verified: u64, round: u64) -> u64 {
         let mut mac = self.mac.clone();
         match from.ip() {
             IpAddr::V4(ip) => mac.update(&ip.octets()),
             IpAddr::V6(ip) => mac.update(&ip.octets()),
         }
         mac.update(&from.port().to_be_bytes());
-        for word in [packet.node, packet.incarnation, verified, period] {
+        for word in [packet.node, packet.incarnation, verified, round / PERIOD_ROUNDS] {
             mac.update(&word.to_be_bytes());
         }
         let tag = mac.finalize().into_bytes();

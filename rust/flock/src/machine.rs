@@ -107,8 +107,7 @@ impl Machine {
         while let Some(address) = self.schedule.next_request(now_ns) {
             let route = Route::Address(address);
             self.enter(&route);
-            let bytes = self.packet_for(&route, Kind::Request, host);
-            send(address, &bytes);
+            send(address, &self.packet_for(&route, Kind::Request, host));
         }
     }
 
@@ -157,13 +156,16 @@ impl Machine {
             return self.recognise_own_address(from, &packet);
         }
         let route = Route::Address(from);
-        match self.prove(&route, &packet) {
+        match self.prove(from, &packet) {
             Proof::Replayed => self.counters.replayed += 1,
             Proof::Missing => {
                 self.counters.unproven += 1;
                 if packet.kind == Kind::Request && self.may_reply() {
-                    let bytes = self.reply_with_cookie(from, &packet, received_ns, host);
-                    send(from, &bytes);
+                    // The sender is not remembered: the cookie is all that it needs to prove itself.
+                    let cookie = self.handshakes.cookie(from, &packet, self.verified(from), self.schedule.round());
+                    let echo = Some(Echo { nonce: packet.nonce, received_ns });
+                    let timestamp = self.timestamp_for(&route, host);
+                    send(from, &self.write(Kind::Reply, cookie, echo, timestamp, host.raw_ns(), host));
                 }
             }
             Proof::Valid => {
@@ -174,8 +176,7 @@ impl Machine {
                 self.partners.answered(from);
                 self.refused.remove(from);
                 if packet.kind == Kind::Request {
-                    let bytes = self.packet_for(&route, Kind::Reply, host);
-                    send(from, &bytes);
+                    send(from, &self.packet_for(&route, Kind::Reply, host));
                 }
             }
         }
@@ -206,16 +207,21 @@ impl Machine {
 
     /// Whether the packet is new and its sender has proven to be there now. Nothing else changes what is known about a peer, because a
     /// recorded packet is signed too.
-    fn prove(&mut self, route: &Route, packet: &Packet) -> Proof {
-        let proof = self.peers.check(route, packet);
-        if let (Proof::Missing, Route::Address(from), Some(echo)) = (proof, route, packet.echo) {
-            let verified = self.peers.get(route).map_or(0, |peer| peer.verified);
-            if self.handshakes.accept_cookie(echo.nonce, *from, packet, verified, self.schedule.round()) {
-                self.enter(route);
-                return Proof::Valid;
-            }
+    fn prove(&mut self, from: SocketAddr, packet: &Packet) -> Proof {
+        let route = Route::Address(from);
+        let proof = self.peers.check(&route, packet);
+        if proof == Proof::Missing
+            && self.handshakes.accept_cookie(from, packet, self.verified(from), self.schedule.round())
+        {
+            self.enter(&route);
+            return Proof::Valid;
         }
         proof
+    }
+
+    /// How many processes were verified at this address.
+    fn verified(&self, address: SocketAddr) -> u64 {
+        self.peers.get(&Route::Address(address)).map_or(0, |peer| peer.verified)
     }
 
     fn accept(&mut self, route: &Route, packet: &Packet, received_ns: u64) {
@@ -237,22 +243,6 @@ impl Machine {
         let may = self.handshakes.may_reply();
         self.counters.unanswered += u64::from(!may);
         may
-    }
-
-    /// The reply to a request whose sender has not proven to be there. The sender is not remembered.
-    fn reply_with_cookie(
-        &mut self,
-        to: SocketAddr,
-        request: &Packet,
-        received_ns: u64,
-        host: &impl Host,
-    ) -> [u8; SIZE] {
-        let route = Route::Address(to);
-        let verified = self.peers.get(&route).map_or(0, |peer| peer.verified);
-        let nonce = self.handshakes.cookie(to, request, verified, self.schedule.round());
-        let timestamp = self.timestamp_for(&route, host);
-        let echo = Echo { nonce: request.nonce, received_ns };
-        self.write(Kind::Reply, nonce, Some(echo), timestamp, host.raw_ns(), host)
     }
 
     /// A packet for a known peer, with a nonce that it can echo. The time of sending is read last.

@@ -67,24 +67,19 @@ impl Machine {
             _ => self.counters.own += 1,
         })?;
         let route = self.sender_of(&packet);
-        match route.as_ref().map_or(Proof::Missing, |route| self.prove(route, &packet)) {
-            Proof::Replayed => {
-                self.counters.replayed += 1;
-                return Err(HeaderRefusal::Replayed);
-            }
-            Proof::Missing => {
-                self.counters.unproven += 1;
-                push_bounded(&mut self.headers.arrivals, (id_of(&packet), received_ns));
-                push_bounded(&mut self.headers.unproven, (id_of(&packet), received_ns));
-                return Ok(AcceptedHeader { packet, trusted: false });
-            }
-            Proof::Valid => {}
+        let proof = route.as_ref().map_or(Proof::Missing, |route| self.peers.check(route, &packet));
+        if proof == Proof::Replayed {
+            self.counters.replayed += 1;
+            return Err(HeaderRefusal::Replayed);
         }
-        if let Some(route) = route {
-            self.accept(&route, &packet, received_ns);
-            push_bounded(&mut self.headers.arrivals, (id_of(&packet), received_ns));
-            push_bounded(&mut self.headers.accepted, (id_of(&packet), route));
-        }
+        push_bounded(&mut self.headers.arrivals, (id_of(&packet), received_ns));
+        let (Some(route), Proof::Valid) = (route, proof) else {
+            self.counters.unproven += 1;
+            push_bounded(&mut self.headers.unproven, (id_of(&packet), received_ns));
+            return Ok(AcceptedHeader { packet, trusted: false });
+        };
+        self.accept(&route, &packet, received_ns);
+        push_bounded(&mut self.headers.accepted, (id_of(&packet), route));
         Ok(AcceptedHeader { packet, trusted: signed })
     }
 

@@ -160,24 +160,14 @@ pub enum Refusal {
 }
 
 impl Refusal {
-    /// The name in `docs/wire-format.md`.
-    pub const fn name(self) -> &'static str {
-        match self {
-            Self::Length => "length",
-            Self::Magic => "magic",
-            Self::Version { .. } => "version",
-            Self::Malformed { .. } => "malformed",
-            Self::UnknownKey { .. } => "unknown_key",
-            Self::Unauthenticated => "unauthenticated",
-            Self::Forged => "forged",
-        }
-    }
-
     /// The name of the [counter](crate::Counters).
     pub const fn counter(self) -> &'static str {
         match self {
-            Self::Length | Self::Magic => "malformed",
-            other => other.name(),
+            Self::Length | Self::Magic | Self::Malformed { .. } => "malformed",
+            Self::Version { .. } => "version",
+            Self::UnknownKey { .. } => "unknown_key",
+            Self::Unauthenticated => "unauthenticated",
+            Self::Forged => "forged",
         }
     }
 }

@@ -69,12 +69,14 @@ fn read(row: &Row) -> Result<Packet, Refusal> {
 /// The refusal in the words of the file.
 fn named(refusal: Refusal) -> (String, Option<String>) {
     let detail = match refusal {
+        Refusal::Length => return ("length".to_owned(), None),
+        Refusal::Magic => return ("magic".to_owned(), None),
         Refusal::Version { major } => Some(major.to_string()),
         Refusal::Malformed { field } => Some(field.to_owned()),
         Refusal::UnknownKey { id } => Some(id.to_string()),
         _ => None,
     };
-    (refusal.name().to_owned(), detail)
+    (refusal.counter().to_owned(), detail)
 }
 
 /// Compares a packet with the fields of its row.

@@ -183,7 +183,9 @@ fn call_machine(machine: &mut Machine, readings: &mut Readings, verb: &str, rest
 fn refused(refusal: HeaderRefusal) -> String {
     match refusal {
         HeaderRefusal::Refused(Refusal::Malformed { field }) => format!("refused malformed {field}"),
-        HeaderRefusal::Refused(refusal) => format!("refused {}", refusal.name()),
+        HeaderRefusal::Refused(Refusal::Length) => "refused length".to_owned(),
+        HeaderRefusal::Refused(Refusal::Magic) => "refused magic".to_owned(),
+        HeaderRefusal::Refused(refusal) => format!("refused {}", refusal.counter()),
         HeaderRefusal::Replayed => "refused replayed".to_owned(),
         HeaderRefusal::Own => "refused own".to_owned(),
         HeaderRefusal::NotReceived => "refused not_received".to_owned(),
