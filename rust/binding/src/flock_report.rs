@@ -16,7 +16,7 @@ pub(crate) fn us(ns: Option<f64>) -> Option<f64> {
 fn report_dict<'py>(py: Python<'py>, report: &Report) -> PyResult<Bound<'py, PyDict>> {
     let values = PyDict::new(py);
     values.set_item("state", report.state.name())?;
-    set_fields!(values, report, [joined, node, incarnation, origin, round, voters, quorum]);
+    set_fields!(values, report, [joined, node, origin, round, voters, quorum]);
     set_fields!(values, report, [raw_ns, time_ns, offset_ns, error_ns, os_offset_ns, gate_ns]);
     set_fields!(values, report, [rate, rate_settled, slew, utc_slew, suspects_itself, shared_origins]);
     values.set_item("utc", report.utc.map(|utc| (utc.ns, utc.error_ns)))?;

@@ -6,6 +6,7 @@ use flocktime_core::{Discipline, Guidance};
 use crate::host::OsTime;
 use crate::peers::{SUSPECT, SUSPICION_STEP, Voter, next_suspicion};
 use crate::settings::Settings;
+use crate::utc::Utc;
 
 /// If no flock was synchronised before this member, the configured drift limit stays in force for so many more rounds, while the
 /// others arrive.
@@ -21,14 +22,14 @@ pub(crate) struct Now {
     pub(crate) l_ns: i64,
 }
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, Default)]
 pub(crate) struct ControlLoop {
     /// L as a line over H.
-    discipline: Discipline,
+    pub(crate) discipline: Discipline,
     /// What the clock of this process follows. While the member is degraded, that is the quorum's time instead of L.
-    guidance: Guidance,
-    state: StateRule,
-    latest: Option<Step>,
+    pub(crate) guidance: Guidance,
+    pub(crate) rule: StateRule,
+    pub(crate) latest: Option<Step>,
     /// The number of rounds since the member was synchronised.
     settled_rounds: u32,
     /// Whether the first voters were synchronised already; `None` before the first vote.
@@ -40,6 +41,7 @@ pub(crate) struct ControlLoop {
     /// H and the OS clock in the previous round of a member that only monitors.
     os_before: Option<(u64, i64)>,
     steer: bool,
+    tuning: Tuning,
 }
 
 /// What a round has found, before the clock is corrected.
@@ -54,42 +56,12 @@ impl ControlLoop {
     /// The disciplined clock begins at the OS clock.
     pub(crate) fn new(now_ns: u64, os: OsTime, settings: &Settings) -> Self {
         let discipline = Discipline { h0_ns: now_ns, l0_ns: os.wall_ns, ..Discipline::default() };
-        Self {
-            discipline,
-            guidance: Guidance { discipline, refuse: settings.refuse_until_ready, ..Guidance::default() },
-            state: StateRule::default(),
-            latest: None,
-            settled_rounds: 0,
-            found_flock: None,
-            os_agrees: false,
-            suspicion: 0,
-            os_before: None,
-            steer: settings.steer,
-        }
-    }
-
-    pub(crate) fn discipline(&self) -> Discipline {
-        self.discipline
-    }
-
-    pub(crate) fn guidance(&self) -> Guidance {
-        self.guidance
-    }
-
-    pub(crate) fn latest(&self) -> Option<&Step> {
-        self.latest.as_ref()
+        let guidance = Guidance { discipline, refuse: settings.refuse_until_ready, ..Guidance::default() };
+        Self { discipline, guidance, steer: settings.steer, tuning: settings.tuning, ..Self::default() }
     }
 
     pub(crate) fn state(&self) -> State {
-        if self.steer { self.state.state() } else { State::Monitoring }
-    }
-
-    pub(crate) fn joined(&self) -> bool {
-        self.state.joined()
-    }
-
-    pub(crate) fn rate_settled(&self) -> bool {
-        self.state.rate_settled()
+        if self.steer { self.rule.state() } else { State::Monitoring }
     }
 
     pub(crate) fn suspects_itself(&self) -> bool {
@@ -106,7 +78,7 @@ impl ControlLoop {
     /// years ahead. Then it must not spread that time, or merge it and never come back. If a majority agrees with the OS clock,
     /// there is no such danger.
     pub(crate) fn exchanges_timestamps(&self) -> bool {
-        self.state.joined() || self.os_agrees
+        self.rule.joined() || self.os_agrees
     }
 
     /// The estimated error of L relative to the flock, nanoseconds.
@@ -120,7 +92,7 @@ impl ControlLoop {
     /// Whether the flock is synchronised and complete, as far as this member knows. Earlier, those that claim to be synchronised
     /// may be few, and not the flock.
     pub(crate) fn is_settled(&self) -> bool {
-        match self.state.state() {
+        match self.rule.state() {
             State::Degraded => true,
             State::Synchronised => self.settled_rounds >= SETTLING_ROUNDS,
             State::Alone | State::Joining | State::Undecided | State::Monitoring => false,
@@ -141,14 +113,8 @@ impl ControlLoop {
     }
 
     /// Compares this member's clock with the votes. `heard` is the number of peers heard lately.
-    pub(crate) fn decide(
-        &mut self,
-        voters: &[Voter],
-        heard: usize,
-        mut now: Now,
-        os: &OsTime,
-        tuning: &Tuning,
-    ) -> Decision {
+    pub(crate) fn decide(&mut self, voters: &[Voter], heard: usize, mut now: Now, os: &OsTime) -> Decision {
+        let tuning = self.tuning;
         if !voters.is_empty() {
             // Fewer than a third may be faulty, also in the state that they claim.
             let synchronised = voters.iter().filter(|voter| voter.synchronised).count();
@@ -156,20 +122,20 @@ impl ControlLoop {
         }
         let own = OwnClock {
             rate: self.discipline.y,
-            joined: self.state.joined(),
-            degraded: self.state.degraded(),
-            rejoining: self.state.rejoining(),
-            rate_settled: self.state.rate_settled(),
+            joined: self.rule.joined(),
+            degraded: self.rule.degraded(),
+            rejoining: self.rule.rejoining(),
+            rate_settled: self.rule.rate_settled(),
             os_offset_ns: os.offset_ns(now.l_ns),
         };
-        let mut step = step(&voters.iter().map(|voter| voter.vote).collect::<Vec<_>>(), &own, tuning);
+        let mut step = step(&voters.iter().map(|voter| voter.vote).collect::<Vec<_>>(), &own, &tuning);
         let os_distance_ns = (own.os_offset_ns - step.median_ns).abs();
         self.os_agrees = step.majority && os_distance_ns <= tuning.max_drift_ns;
-        let limit_ns = drift_limit_ns(step.error_ns - step.offset_ns.abs(), tuning);
+        let limit_ns = self.drift_limit_ns(step.error_ns - step.offset_ns.abs());
         let before = self.state();
-        self.state.advance(&step, heard, limit_ns, tuning);
+        self.rule.advance(&step, heard, limit_ns, &tuning);
         let mut moved_ns = 0.0;
-        if own.degraded && !self.state.degraded() {
+        if own.degraded && !self.rule.degraded() {
             moved_ns = self.keep_shown_time(&mut now, &mut step, limit_ns);
         }
         self.settled_rounds = match self.state() {
@@ -204,29 +170,22 @@ impl ControlLoop {
         moved_ns
     }
 
-    /// Corrects the disciplined clock, and decides what the clock of this process follows until the next round. `utc_span_ns` is the
-    /// range in which UTC minus L lies.
-    pub(crate) fn correct(
-        &mut self,
-        Decision { step, now, .. }: Decision,
-        os: &OsTime,
-        utc_slew: f64,
-        utc_span_ns: Option<(f64, f64)>,
-        tuning: &Tuning,
-    ) {
+    /// Corrects the disciplined clock, and decides what the clock of this process follows until the next round.
+    pub(crate) fn correct(&mut self, Decision { step, now, .. }: Decision, os: &OsTime, utc: &Utc) {
         if self.steer {
-            self.discipline = self.discipline.rebased(now.h_ns, step.rate, step.slew, utc_slew, 2 * tuning.round_ns);
+            self.discipline =
+                self.discipline.rebased(now.h_ns, step.rate, step.slew, utc.slew, 2 * self.tuning.round_ns);
             self.discipline.l0_ns = self.discipline.l0_ns.saturating_add(step.jump_ns as i64);
         } else {
-            self.follow_os(os, now.h_ns, tuning);
+            self.follow_os(os, now.h_ns);
         }
-        let degraded = self.state.degraded() && self.steer;
-        let in_force = self.state.joined() && self.steer;
+        let degraded = self.rule.degraded() && self.steer;
+        let in_force = self.rule.joined() && self.steer;
         // A degraded member shows the quorum's time, so the offset of its own clock is no part of the error.
         let own_error_ns = if degraded { step.offset_ns.abs() } else { 0.0 };
-        let limit_ns = drift_limit_ns(step.error_ns - own_error_ns, tuning);
-        let shown = if degraded { self.quorum_time(&step, now, limit_ns, tuning) } else { self.discipline };
-        let (error_ns, holdover) = self.error_bound(&shown, now, utc_span_ns).unzip();
+        let limit_ns = self.drift_limit_ns(step.error_ns - own_error_ns);
+        let shown = if degraded { self.quorum_time(&step, now, limit_ns) } else { self.discipline };
+        let (error_ns, holdover) = self.error_bound(&shown, now, utc.span_ns).unzip();
         self.guidance = Guidance {
             discipline: shown,
             in_force,
@@ -239,11 +198,11 @@ impl ControlLoop {
     }
 
     /// A member that only monitors shows its OS clock, with the rate that this has over the oscillator.
-    fn follow_os(&mut self, os: &OsTime, now_ns: u64, tuning: &Tuning) {
+    fn follow_os(&mut self, os: &OsTime, now_ns: u64) {
         let rate = self.os_before.map_or(0.0, |(before_ns, wall_ns)| {
             let elapsed = now_ns.saturating_sub(before_ns) as f64;
             let shown = (i128::from(os.wall_ns) - i128::from(wall_ns)) as f64;
-            if elapsed > 0.0 { (shown / elapsed - 1.0).clamp(-tuning.rate_max, tuning.rate_max) } else { 0.0 }
+            if elapsed > 0.0 { (shown / elapsed - 1.0).clamp(-self.tuning.rate_max, self.tuning.rate_max) } else { 0.0 }
         });
         self.os_before = Some((now_ns, os.wall_ns));
         self.discipline = Discipline { h0_ns: now_ns, l0_ns: os.wall_ns, y: rate, ..Discipline::default() };
@@ -251,7 +210,7 @@ impl ControlLoop {
 
     /// What a degraded member shows: the median of the quorum. If that is a little behind the time shown so far, the shown time is
     /// slewed, so that it does not go back.
-    fn quorum_time(&self, step: &Step, now: Now, limit_ns: f64, tuning: &Tuning) -> Discipline {
+    fn quorum_time(&self, step: &Step, now: Now, limit_ns: f64) -> Discipline {
         let before = self.guidance.discipline;
         if !step.quorum {
             return before;
@@ -260,7 +219,7 @@ impl ControlLoop {
         let shown_ns = before.at(now.h_ns);
         let ahead_ns = (i128::from(median_ns) - i128::from(shown_ns)) as f64;
         if ahead_ns < 0.0 && ahead_ns >= -limit_ns / 2.0 {
-            let slew = (tuning.gain * ahead_ns / tuning.round_ns as f64).max(-tuning.slew_joined);
+            let slew = (self.tuning.gain * ahead_ns / self.tuning.round_ns as f64).max(-self.tuning.slew_joined);
             return Discipline { l0_ns: shown_ns, s: slew, ..self.discipline };
         }
         Discipline { l0_ns: median_ns, s: 0.0, ..self.discipline }
@@ -278,9 +237,9 @@ impl ControlLoop {
         let error_ns = before.bound_at(now.h_ns)?.error_ns.saturating_add(moved_ns);
         (error_ns as f64 <= MAX_UTC_ERROR_NS).then_some((error_ns, true))
     }
-}
 
-/// The drift limit of members that are synchronised to within `error_ns`: ten times that, nanoseconds.
-fn drift_limit_ns(error_ns: f64, tuning: &Tuning) -> f64 {
-    (10.0 * error_ns).clamp(MIN_LIMIT_NS, tuning.max_drift_ns.max(MIN_LIMIT_NS))
+    /// The drift limit of members that are synchronised to within `error_ns`: ten times that, nanoseconds.
+    fn drift_limit_ns(&self, error_ns: f64) -> f64 {
+        (10.0 * error_ns).clamp(MIN_LIMIT_NS, self.tuning.max_drift_ns.max(MIN_LIMIT_NS))
+    }
 }

@@ -55,7 +55,7 @@ impl Machine {
         let now_ns = host.raw_ns();
         Self {
             control: ControlLoop::new(now_ns, host.os(), &settings),
-            schedule: Schedule::new(now_ns),
+            schedule: Schedule::new(now_ns, settings.tuning.round_ns),
             partners: Partners::new(settings.view),
             peers: Peers::default(),
             handshakes: Handshakes::new(std::array::from_fn(|_| host.random())),
@@ -94,15 +94,14 @@ impl Machine {
         }
         if self.schedule.round_is_due(now_ns) {
             self.correct_clock(host, now_ns);
-            let round_ns = self.settings.tuning.round_ns;
-            self.schedule.begin_round(now_ns, round_ns);
+            self.schedule.begin_round(now_ns);
             self.handshakes.begin_round();
             let receivers = if self.control.asks_all() {
                 self.partners.all(self.settings.origin)
             } else {
                 self.partners.choose(self.schedule.round(), self.settings.fanout, &mut || host.random())
             };
-            self.schedule.plan_requests(&receivers, now_ns, round_ns, || host.random());
+            self.schedule.plan_requests(&receivers, now_ns, || host.random());
         }
         while let Some(address) = self.schedule.next_request(now_ns) {
             let route = Route::Address(address);
@@ -117,19 +116,19 @@ impl Machine {
         let late_ns = host.raw_ns().saturating_sub(now_ns);
         let Self { settings, peers, control, utc, counters, .. } = self;
         let (round, tuning) = (self.schedule.round(), &settings.tuning);
-        let now = Now { h_ns: now_ns, l_ns: control.discipline().at(now_ns) };
+        let now = Now { h_ns: now_ns, l_ns: control.discipline.at(now_ns) };
         peers.measure_offsets(round, now, tuning.round_ns);
         let voters = peers.choose_voters(round, control.is_settled());
-        let decision = control.decide(&voters, peers.heard(round).count(), now, &os, tuning);
+        let decision = control.decide(&voters, peers.heard(round).count(), now, &os);
         peers.own_clock_moved(decision.moved_ns);
         peers.suspect(&decision.step, round, tuning.max_drift_ns);
         let own_utc = utc::own_estimate(settings.anchor, &os, late_ns, decision.now);
         utc.update(own_utc, peers, &voters, decision.now, settings);
-        peers.suspect_os_clocks(&decision.step, os.offset_ns(decision.now.l_ns), utc.estimate(), tuning.max_drift_ns);
+        peers.suspect_os_clocks(&decision.step, os.offset_ns(decision.now.l_ns), utc.estimate, tuning.max_drift_ns);
         counters.rounds += 1;
         counters.rounds_without_quorum += u64::from(!decision.step.quorum);
         counters.jumps += u64::from(settings.steer && decision.step.jump_ns != 0.0);
-        control.correct(decision, &os, utc.slew(), utc.span_ns(), tuning);
+        control.correct(decision, &os, utc);
         peers.forget_silent(round, &self.partners);
     }
 
@@ -273,7 +272,7 @@ impl Machine {
         self.settings.node = host.node().unwrap_or(self.settings.node) & MAX_NODE;
         self.sequence += 1;
         self.counters.sent += 1;
-        let line = self.control.discipline();
+        let line = self.control.discipline;
         let now = Now { h_ns: sent_ns, l_ns: line.at(sent_ns) };
         let (s, u) = slews_at(&line, sent_ns);
         let packet = Packet {
@@ -293,7 +292,7 @@ impl Machine {
             is_os_offset: true,
             anchor: self.utc.anchor(now),
             echo,
-            synchronised_once: self.control.joined(),
+            synchronised_once: self.control.rule.joined(),
             timestamp: timestamp.unwrap_or(Timestamp::MIN),
         };
         #[allow(clippy::expect_used, reason = "each field was limited above")]
@@ -304,12 +303,12 @@ impl Machine {
 
     /// The disciplined clock. Its value at an instant of [`Host::raw_ns`] is what this member takes the time to be.
     pub fn discipline(&self) -> Discipline {
-        self.control.discipline()
+        self.control.discipline
     }
 
     /// What the clock of this process has to follow. Only [`Machine::tick`] changes it.
     pub fn guidance(&self) -> Guidance {
-        self.control.guidance()
+        self.control.guidance
     }
 
     /// The state after the latest round.

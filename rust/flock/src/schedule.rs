@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 #[derive(Clone, Debug)]
 pub(crate) struct Schedule {
     round: u64,
+    round_ns: u64,
     next_round_ns: u64,
     /// The requests of this round, the latest first.
     requests: Vec<(u64, SocketAddr)>,
@@ -14,8 +15,8 @@ pub(crate) struct Schedule {
 
 impl Schedule {
     /// The first round begins at once.
-    pub(crate) fn new(now_ns: u64) -> Self {
-        Self { round: 0, next_round_ns: now_ns, requests: Vec::new(), seen_ns: now_ns }
+    pub(crate) fn new(now_ns: u64, round_ns: u64) -> Self {
+        Self { round: 0, round_ns, next_round_ns: now_ns, requests: Vec::new(), seen_ns: now_ns }
     }
 
     pub(crate) fn round(&self) -> u64 {
@@ -42,21 +43,15 @@ impl Schedule {
     }
 
     /// Begins a round. One that is late by a whole round delays those after it: rounds are never made up for.
-    pub(crate) fn begin_round(&mut self, now_ns: u64, round_ns: u64) {
+    pub(crate) fn begin_round(&mut self, now_ns: u64) {
         self.round += 1;
-        let next_ns = self.next_round_ns.checked_add(round_ns).filter(|&next_ns| next_ns > now_ns);
-        self.next_round_ns = next_ns.unwrap_or(now_ns.saturating_add(round_ns));
+        let next_ns = self.next_round_ns.checked_add(self.round_ns).filter(|&next_ns| next_ns > now_ns);
+        self.next_round_ns = next_ns.unwrap_or(now_ns.saturating_add(self.round_ns));
     }
 
     /// Distributes requests over the round, each at a random moment of its share, so that members do not fall into step.
-    pub(crate) fn plan_requests(
-        &mut self,
-        to: &[SocketAddr],
-        now_ns: u64,
-        round_ns: u64,
-        mut random: impl FnMut() -> u64,
-    ) {
-        let share_ns = round_ns / (to.len() as u64).max(1);
+    pub(crate) fn plan_requests(&mut self, to: &[SocketAddr], now_ns: u64, mut random: impl FnMut() -> u64) {
+        let share_ns = self.round_ns / (to.len() as u64).max(1);
         self.requests.clear();
         for (place, &address) in to.iter().enumerate().rev() {
             let within_ns = random() % share_ns.max(1);

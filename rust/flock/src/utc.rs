@@ -21,8 +21,12 @@ const CAUTION: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Utc {
-    latest: UtcStep,
-    span_ns: Option<(f64, f64)>,
+    /// The slew towards UTC of this round.
+    pub(crate) slew: f64,
+    /// UTC minus this member's disciplined clock.
+    pub(crate) estimate: Option<Measured>,
+    /// The range of the same that contains UTC if most anchors are right, nanoseconds.
+    pub(crate) span_ns: Option<(f64, f64)>,
     told: Option<Told>,
 }
 
@@ -45,21 +49,6 @@ struct Claim {
 }
 
 impl Utc {
-    /// The slew towards UTC of this round.
-    pub(crate) fn slew(&self) -> f64 {
-        self.latest.slew
-    }
-
-    /// UTC minus this member's disciplined clock.
-    pub(crate) fn estimate(&self) -> Option<Measured> {
-        self.latest.estimate
-    }
-
-    /// The range of the same that contains UTC if most anchors are right, nanoseconds.
-    pub(crate) fn span_ns(&self) -> Option<(f64, f64)> {
-        self.span_ns
-    }
-
     /// Tells the peers nothing until the next round.
     pub(crate) fn forget(&mut self) {
         self.told = None;
@@ -91,9 +80,10 @@ impl Utc {
         claims.retain(|claim| claim.hops == fewest);
         let estimates: Vec<Measured> = claims.iter().map(|claim| claim.estimate).collect();
         let slews: Vec<f64> = voters.iter().map(|voter| voter.utc_slew).collect();
-        self.latest = utc_step(&estimates, &slews, self.latest.slew, &settings.tuning);
+        UtcStep { slew: self.slew, estimate: self.estimate } =
+            utc_step(&estimates, &slews, self.slew, &settings.tuning);
         self.span_ns = majority_span(&claims.iter().map(|claim| claim.span_ns).collect::<Vec<_>>());
-        let passed_on = self.latest.estimate.zip(self.span_ns).map(|(Measured { ns, error_ns }, (low, high))| {
+        let passed_on = self.estimate.zip(self.span_ns).map(|(Measured { ns, error_ns }, (low, high))| {
             // Error bounds of other members depend on it, so it covers the whole range.
             (fewest + 1, Measured { ns, error_ns: error_ns.max(ns - low).max(high - ns) })
         });

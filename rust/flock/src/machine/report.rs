@@ -72,8 +72,6 @@ pub struct Report {
     /// Whether it has been synchronised. Since then, its timestamps follow the flock.
     pub joined: bool,
     pub node: u64,
-    /// Its incarnation.
-    pub incarnation: u64,
     pub origin: u64,
     pub round: u64,
     /// Its oscillator, nanoseconds.
@@ -106,14 +104,13 @@ impl Machine {
     pub fn report(&self, host: &impl Host) -> Report {
         let (raw_ns, os) = (host.raw_ns(), host.os());
         let (settings, control, round) = (&self.settings, &self.control, self.schedule.round());
-        let (line, latest) = (control.discipline(), control.latest());
+        let (line, latest) = (control.discipline, control.latest.as_ref());
         let time_ns = line.at(raw_ns);
         let (slew, utc_slew) = slews_at(&line, raw_ns);
         Report {
             state: self.state(),
-            joined: control.joined(),
+            joined: control.rule.joined(),
             node: settings.node,
-            incarnation: settings.incarnation,
             origin: settings.origin,
             round,
             raw_ns,
@@ -125,7 +122,7 @@ impl Machine {
             slew,
             utc_slew,
             os_offset_ns: os.offset_ns(time_ns),
-            utc: self.utc.estimate(),
+            utc: self.utc.estimate,
             voters: latest.map_or(0, |step| step.outside.len()),
             quorum: latest.is_some_and(|step| step.quorum),
             gate_ns: latest.map_or(0.0, |step| step.gate_ns),
@@ -148,7 +145,7 @@ impl Machine {
 
     /// See [`Report::rate_settled`].
     pub fn rate_settled(&self) -> bool {
-        self.control.rate_settled()
+        self.control.rule.rate_settled()
     }
 
     /// The peers with a wrong clock or OS clock.

@@ -96,14 +96,8 @@ impl Peers {
         let mut chosen = one_of_each_origin(if settled || enough { synchronised } else { all });
         chosen.sort_by_key(|(place, process)| (Reverse(process.heard_ns), *place));
         chosen.truncate(MAX_VOTERS);
-        let voters = chosen.iter().filter_map(|(_, process)| process.as_voter()).collect();
         let places: Vec<usize> = chosen.into_iter().map(|(place, _)| place).collect();
-        for place in places {
-            if let Some(process) = &mut self.list[place].process {
-                process.voted = true;
-            }
-        }
-        voters
+        places.into_iter().filter_map(|place| self.list[place].process.as_mut()?.vote()).collect()
     }
 
     /// Raises the suspicion against peers whose clock or oscillator is wrong. Only a majority can tell.
@@ -178,8 +172,10 @@ impl Process {
         self.heard_round - self.since_round
     }
 
-    fn as_voter(&self) -> Option<Voter> {
+    /// Casts its vote of this round.
+    fn vote(&mut self) -> Option<Voter> {
         let Measured { ns, error_ns } = self.offset?;
+        self.voted = true;
         let rate = self.filter.rate().map(|rate| rate.value + self.latest.y + rate.value * self.latest.y);
         Some(Voter {
             vote: Vote { offset_ns: ns, error_ns, rate },
