@@ -7,9 +7,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flocktime_core::{Clock, OsSource, TimeSource, Timestamp};
+use flocktime_flock::correction::Tuning;
 use flocktime_flock::keyring::Keyring;
 use flocktime_flock::{AnchorPolicy, HeaderRefusal, Settings};
-use flocktime_os::flock::{FlockClock, HeaderError, Member, MemberConfig, MemberError, Status};
+use flocktime_os::flock::{FlockClock, Member, MemberConfig, MemberError, Status};
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -72,27 +73,30 @@ impl PyFlockMember {
         source: Option<&Bound<'_, PySkewedSource>>,
         page: Option<&Bound<'_, PyClock>>,
     ) -> PyResult<Self> {
-        let incarnation = flocktime_os::random::fresh_u64();
-        let mut settings = Settings::new(0, incarnation, origin);
-        settings.keyring = keyring(&keys)?;
-        settings.fanout = fanout;
-        settings.steer = steer;
-        settings.tuning.max_drift_ns = max_drift_us as f64 * 1e3;
-        settings.tuning.round_ns = (round_s * 1e9) as u64;
-        settings.refuse_until_ready = refuse;
-        settings.anchor = anchor_policy(anchor);
-        let mut config = MemberConfig::new(settings);
-        config.listen = listen.as_deref().map(|text| listen_address(py, text)).transpose()?;
-        config.resolve_every = Duration::from_secs_f64(resolve_s);
+        let tuning =
+            Tuning { round_ns: (round_s * 1e9) as u64, max_drift_ns: max_drift_us as f64 * 1e3, ..Tuning::default() };
+        let settings = Settings {
+            keyring: keyring(&keys)?,
+            fanout,
+            steer,
+            refuse_until_ready: refuse,
+            anchor: anchor_policy(anchor),
+            tuning,
+            ..Settings::new(0, flocktime_os::random::fresh_u64(), origin)
+        };
         let base = source.map(|skewed| Arc::clone(&skewed.get().0));
-        config.base = base.clone().map(|skewed| skewed as Arc<dyn TimeSource>);
-        let round = Duration::from_nanos(config.settings.tuning.round_ns);
+        let config = MemberConfig {
+            listen: listen.map(|text| listen_address(py, &text)).transpose()?,
+            settings,
+            base: base.clone().map(|skewed| skewed as Arc<dyn TimeSource>),
+            resolve_every: Duration::from_secs_f64(resolve_s),
+        };
         let (publisher_role, page_source) = match page.map(Bound::get) {
             None => (None, None),
             Some(clock) => {
                 let not_on_page = || PyValueError::new_err("page must be a clock that Clock.open has returned");
                 let page = clock.page.as_ref().ok_or_else(not_on_page)?;
-                (Some(host_page::publisher_role(py, page, round)?), Some(clock.clock.source().clone()))
+                (Some(host_page::publisher_role(py, page, tuning.round_ns)?), Some(clock.clock.source().clone()))
             }
         };
         let member = Member::start(config, publisher_role).map_err(|error| member_error(py, error))?;
@@ -112,7 +116,7 @@ impl PyFlockMember {
     /// Sets the clock that issues and merges the timestamps of packets.
     fn attach(&self, py: Python<'_>, clock: &Bound<'_, PyClock>) -> PyResult<()> {
         let clock = Arc::new(AttachedClock(Arc::clone(&clock.get().clock)));
-        self.member.attach(clock).map_err(|status| unavailable(py, &status))
+        self.member.attach(clock).map_err(|error| member_error(py, error))
     }
 
     /// The address of its socket, or ``None``.
@@ -126,13 +130,13 @@ impl PyFlockMember {
         self.member.set_peers(&names).map_err(|error| member_error(py, error))?;
         match self.member.status() {
             Status::Running => Ok(()),
-            ended => Err(unavailable(py, &ended)),
+            ended => Err(member_error(py, MemberError::Unavailable(ended))),
         }
     }
 
     /// Replaces the keys. The first one signs packets.
     fn rotate(&self, py: Python<'_>, keys: Vec<(u16, Vec<u8>)>) -> PyResult<()> {
-        self.member.rotate(keyring(&keys)?).map_err(|status| unavailable(py, &status))
+        self.member.rotate(keyring(&keys)?).map_err(|error| member_error(py, error))
     }
 
     /// A snapshot of plain numbers and strings.
@@ -142,23 +146,23 @@ impl PyFlockMember {
 
     /// A header for a message to ``receiver``.
     fn header(&self, py: Python<'_>, receiver: &str) -> PyResult<String> {
-        self.member.header(receiver).map_err(|error| refused(py, &error))
+        self.member.header(receiver).map_err(|error| member_error(py, error))
     }
 
     /// Uses a received header. Returns its timestamp, and whether it was signed with a cluster key.
     fn accept_header<'py>(&self, py: Python<'py>, header: &str) -> PyResult<(Bound<'py, PyTimestamp>, bool)> {
-        let accepted = self.member.accept_header(header).map_err(|error| refused(py, &error))?;
+        let accepted = self.member.accept_header(header).map_err(|error| member_error(py, error))?;
         Ok((stamp(py, accepted.packet.timestamp), accepted.trusted))
     }
 
     /// A header for the reply to a message with this header.
     fn reply(&self, py: Python<'_>, header: &str) -> PyResult<String> {
-        self.member.reply_header(header).map_err(|error| refused(py, &error))
+        self.member.reply_header(header).map_err(|error| member_error(py, error))
     }
 
     /// How long an accepted header had been on its way, and the largest error of that, in microseconds; ``None`` if unknown.
     fn transit(&self, py: Python<'_>, header: &str) -> PyResult<Option<(f64, f64)>> {
-        let transit = self.member.transit(header).map_err(|error| refused(py, &error))?;
+        let transit = self.member.transit(header).map_err(|error| member_error(py, error))?;
         Ok(transit.map(|transit| (transit.ns / 1e3, transit.error_ns / 1e3)))
     }
 
@@ -208,47 +212,28 @@ fn anchor_policy(anchor: Option<i64>) -> AnchorPolicy {
     }
 }
 
-fn unavailable(py: Python<'_>, status: &Status) -> PyErr {
-    flock_error(py, &status.to_string())
-}
-
-fn refused(py: Python<'_>, error: &HeaderError) -> PyErr {
-    let reason = match error {
-        HeaderError::Refused(HeaderRefusal::Refused(refusal)) => refusal.counter(),
-        HeaderError::Refused(HeaderRefusal::Replayed) => "replayed",
-        HeaderError::Refused(HeaderRefusal::Own) => "own",
-        HeaderError::Refused(HeaderRefusal::NotReceived) => "not_received",
-        HeaderError::ReceiverName { length } => return error!(py, "_header", ("receiver_name", *length)),
-        HeaderError::Unavailable(status) => return unavailable(py, status),
-    };
-    error!(py, "_header", (reason,))
-}
-
 /// Resolves `host:port`. A socket listens on one address, so the first one counts.
 fn listen_address(py: Python<'_>, text: &str) -> PyResult<SocketAddr> {
-    let found = py.detach(|| text.to_socket_addrs().map(|mut all| all.next()));
-    match found {
-        Ok(Some(address)) => Ok(address),
-        Ok(None) => Err(flock_error(py, &format!("cannot listen on {text:?}: the name has no address"))),
-        Err(error) => {
-            let port = text.strip_prefix(':').unwrap_or(text);
-            let form = match error.kind() {
-                _ if port.parse::<u16>().is_ok() => format!("; for all addresses of this host: 0.0.0.0:{port}"),
-                ErrorKind::InvalidInput => "; the form is HOST:PORT".to_owned(),
-                _ => String::new(),
-            };
-            Err(flock_error(py, &format!("cannot listen on {text:?}: {error}{form}")))
-        }
-    }
-}
-
-fn flock_error(py: Python<'_>, message: &str) -> PyErr {
-    error!(py, "FlockError", (message,))
+    let port = text.strip_prefix(':').unwrap_or(text);
+    let reason = match py.detach(|| text.to_socket_addrs().map(|mut all| all.next())) {
+        Ok(Some(address)) => return Ok(address),
+        Ok(None) => "the name has no address".to_owned(),
+        Err(error) if port.parse::<u16>().is_ok() => format!("{error}; for all addresses of this host: 0.0.0.0:{port}"),
+        Err(error) if error.kind() == ErrorKind::InvalidInput => format!("{error}; the form is HOST:PORT"),
+        Err(error) => error.to_string(),
+    };
+    Err(error!(py, "FlockError", (format!("cannot listen on {text:?}: {reason}"),)))
 }
 
 fn member_error(py: Python<'_>, error: MemberError) -> PyErr {
     match error {
         MemberError::Setting(text) => PyValueError::new_err(text),
-        MemberError::System(text) => flock_error(py, &text),
+        MemberError::System(text) => error!(py, "FlockError", (text,)),
+        MemberError::Unavailable(status) => error!(py, "FlockError", (status.to_string(),)),
+        MemberError::ReceiverName(length) => error!(py, "_header", ("receiver_name", length)),
+        MemberError::Header(HeaderRefusal::Refused(refusal)) => error!(py, "_header", (refusal.counter(),)),
+        MemberError::Header(HeaderRefusal::Replayed) => error!(py, "_header", ("replayed",)),
+        MemberError::Header(HeaderRefusal::Own) => error!(py, "_header", ("own",)),
+        MemberError::Header(HeaderRefusal::NotReceived) => error!(py, "_header", ("not_received",)),
     }
 }

@@ -70,9 +70,7 @@ pub(crate) fn open(
 }
 
 /// Takes the role of the page's publisher, and waits for it with the interpreter released.
-pub(crate) fn publisher_role(py: Python<'_>, page: &Arc<HostPage>, round: Duration) -> PyResult<PublisherRole> {
-    let round_ns = u64::try_from(round.as_nanos()).unwrap_or(u64::MAX);
-
+pub(crate) fn publisher_role(py: Python<'_>, page: &Arc<HostPage>, round_ns: u64) -> PyResult<PublisherRole> {
     let taken = py.detach(|| PublisherRole::take(page, round_ns, interrupted));
     taken.map_err(|fault| PyErr::take(py).unwrap_or_else(|| refused(py, page.path(), &fault)))
 }

@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use flocks::*;
 use flocktime_core::{SteeredSource, TimeSource, Timestamp, fork};
 use flocktime_flock::correction::State;
-use flocktime_os::flock::{FlockClock, MemberConfig, Status};
+use flocktime_os::flock::{FlockClock, MemberConfig, MemberError, Status};
 
 /// Sets the flag when it is dropped.
 struct DropFlag(Arc<AtomicBool>);
@@ -55,8 +55,8 @@ fn a_member_is_detached_in_a_forked_child() {
     assert_eq!(member.wait_state(0, TIMEOUT), []);
     let report = member.report();
     assert_eq!((report.status, report.flock, report.names), (Status::Detached, None, vec![]));
-    assert_eq!(member.rotate(keyring(1)), Err(Status::Detached));
-    assert_eq!(member.attach(Arc::new(DropFlag(Arc::default()))), Err(Status::Detached));
+    assert_eq!(member.rotate(keyring(1)), Err(MemberError::Unavailable(Status::Detached)));
+    assert_eq!(member.attach(Arc::new(DropFlag(Arc::default()))), Err(MemberError::Unavailable(Status::Detached)));
     assert!(member.header("peer").is_err() && member.accept_header("").is_err());
     assert_eq!(member.set_peers(&["localhost:7".to_owned()]), Ok(()));
     member.stop();

@@ -47,7 +47,11 @@ fn member() -> Member {
     let mut settings = Settings::new(1, 2, 3);
     settings.tuning.round_ns = 1_000_000;
     let listen = Some("127.0.0.1:0".parse().expect("an address"));
-    Member::start(MemberConfig { listen, ..MemberConfig::new(settings) }, None).expect("it starts")
+    Member::start(
+        MemberConfig { listen, settings, base: None, resolve_every: std::time::Duration::from_secs(30) },
+        None,
+    )
+    .expect("it starts")
 }
 
 /// A child that was forked while other threads hold the member's locks does not hang, and dropping its copy has no effect on

@@ -1,11 +1,13 @@
-//! What a member is started with, and why it may not start.
+//! What a member is started with, and why a call of it may fail.
 
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use flocktime_core::{TimeSource, Timestamp};
-use flocktime_flock::Settings;
+use flocktime_flock::{HeaderRefusal, Settings};
+
+use super::transitions::Status;
 
 /// The clock of this process, for the packets of a member.
 ///
@@ -21,8 +23,7 @@ pub trait FlockClock: Send + Sync {
     fn merge(&self, remote: Timestamp, trusted: bool);
 }
 
-/// What a [`Member`](super::Member) is started with. [`MemberConfig::new`] returns the defaults. `flocktime.Flock` checks all
-/// values.
+/// What a [`Member`](super::Member) is started with. `flocktime.Flock` checks all values.
 #[derive(Clone)]
 pub struct MemberConfig {
     /// The address of the socket. Port 0: the operating system chooses one. `[::]` includes IPv4. `None`: no socket, headers
@@ -37,18 +38,17 @@ pub struct MemberConfig {
     pub resolve_every: Duration,
 }
 
-impl MemberConfig {
-    /// No socket, the OS clock, names resolved every 30 seconds.
-    pub fn new(settings: Settings) -> Self {
-        Self { listen: None, settings, base: None, resolve_every: Duration::from_secs(30) }
-    }
-}
-
-/// Why a member did not start, or did not replace its peers. Its message is for users.
+/// Why a member did not start, or a call of it did nothing. Messages are for users.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum MemberError {
     /// A setting or a peer is wrong.
     Setting(String),
     /// The operating system or the base refuses an operation.
     System(String),
+    /// The member does not run.
+    Unavailable(Status),
+    /// The name of a header's receiver has this length, which is not from 1 to 255 bytes.
+    ReceiverName(usize),
+    /// A header was refused.
+    Header(HeaderRefusal),
 }

@@ -68,7 +68,9 @@ pub(super) struct DatagramSocket {
     // The first field, because it must be dropped before the socket is closed.
     _closed_in_children: ClosedInChildren,
     socket: UdpSocket,
-    family: Family,
+    /// With the real port; [`canonical`].
+    pub(super) address: SocketAddr,
+    pub(super) family: Family,
     /// Receives control messages. On the heap, because they need its alignment.
     control: Vec<u8>,
 }
@@ -92,7 +94,9 @@ impl DatagramSocket {
         socket.set_nonblocking(true)?;
         let family = match address {
             SocketAddr::V4(_) => Family::V4,
-            SocketAddr::V6(v6) if v6.ip().is_unspecified() && !only_v6(&socket)? => Family::Both,
+            SocketAddr::V6(v6) if v6.ip().is_unspecified() && !socket::getsockopt(&socket, sockopt::Ipv6V6Only)? => {
+                Family::Both
+            }
             SocketAddr::V6(_) => Family::V6,
         };
         #[cfg(any(target_os = "linux", target_os = "android"))]
@@ -107,17 +111,9 @@ impl DatagramSocket {
             }
         }
         let _may_be_limited = socket::setsockopt(&socket, sockopt::RcvBuf, &RECEIVE_BUFFER);
-        let closed_in_children = ClosedInChildren::new(&socket);
+        let address = canonical(socket.local_addr()?);
         let control = nix::cmsg_space!(TimeSpec, u32, libc::in6_pktinfo);
-        Ok(Self { _closed_in_children: closed_in_children, socket, family, control })
-    }
-
-    pub(super) fn local_address(&self) -> io::Result<SocketAddr> {
-        self.socket.local_addr().map(canonical)
-    }
-
-    pub(super) fn family(&self) -> Family {
-        self.family
+        Ok(Self { _closed_in_children: ClosedInChildren::new(&socket), socket, address, family, control })
     }
 
     /// `to` must be [`canonical`]. `from` is the address at which the answered datagram arrived; `None`: the system chooses.
@@ -232,7 +228,8 @@ fn send_from(socket: &UdpSocket, from: Local, to: SocketAddr, bytes: &[u8]) -> i
     };
     match from.ip {
         IpAddr::V4(ip) => {
-            let (ipi_spec_dst, ipi_addr) = (in_addr(ip), in_addr(Ipv4Addr::UNSPECIFIED));
+            let ipi_spec_dst = libc::in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
+            let ipi_addr = libc::in_addr { s_addr: libc::INADDR_ANY };
             send(ControlMessage::Ipv4PacketInfo(&libc::in_pktinfo { ipi_ifindex: 0, ipi_spec_dst, ipi_addr }))
         }
         IpAddr::V6(ip) => {
@@ -242,19 +239,10 @@ fn send_from(socket: &UdpSocket, from: Local, to: SocketAddr, bytes: &[u8]) -> i
     }
 }
 
-#[cfg(any(target_os = "linux", target_os = "android"))]
-fn in_addr(ip: Ipv4Addr) -> libc::in_addr {
-    libc::in_addr { s_addr: u32::from_ne_bytes(ip.octets()) }
-}
-
 /// On other systems the address of arrival is not known.
 #[cfg(not(any(target_os = "linux", target_os = "android")))]
 fn send_from(socket: &UdpSocket, _from: Local, to: SocketAddr, bytes: &[u8]) -> io::Result<usize> {
     socket.send_to(bytes, to)
-}
-
-fn only_v6(socket: &UdpSocket) -> io::Result<bool> {
-    Ok(socket::getsockopt(socket, sockopt::Ipv6V6Only)?)
 }
 
 fn socket_address(raw: &SockaddrStorage) -> Option<SocketAddr> {

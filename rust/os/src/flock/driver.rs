@@ -67,15 +67,14 @@ impl Driver {
     }
 
     fn drive(&mut self) -> Result<(), Status> {
-        while !self.shared.is_stopping() {
+        while !self.shared.stopping.load(Ordering::Acquire) {
             self.refresh();
             self.update_peers();
             let (now_ns, due_ns) = self.tick()?;
             if let Some(socket) = &mut self.socket {
                 socket.reopen_if_due(&self.shared.io);
             }
-            let readable = self.wait(now_ns, due_ns);
-            if readable {
+            if self.wait(now_ns, due_ns) {
                 self.receive()?;
             }
         }
@@ -101,7 +100,7 @@ impl Driver {
     /// Tells the machine the addresses of the peers if they have changed.
     fn update_peers(&mut self) {
         let Some(addresses) = self.shared.directory.changed_addresses() else { return };
-        let socket = self.socket.as_ref().map(|socket| (socket.address(), socket.family()));
+        let socket = self.socket.as_ref().map(|socket| (socket.address, socket.family));
         let others = addresses.into_iter().filter(|&address| socket.is_none_or(|(own, _)| own != address));
         let (reachable, unsupported): (Vec<_>, Vec<_>) =
             others.partition(|address| socket.is_some_and(|(_, family)| family.includes(address)));

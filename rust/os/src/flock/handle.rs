@@ -10,7 +10,7 @@ use std::time::Duration;
 use flocktime_core::{OsSource, Steering, fork};
 use flocktime_flock::correction::Measured;
 use flocktime_flock::keyring::Keyring;
-use flocktime_flock::{AcceptedHeader, AnchorPolicy, HeaderRefusal, Machine};
+use flocktime_flock::{AcceptedHeader, AnchorPolicy, Machine};
 
 use super::config::{FlockClock, MemberConfig, MemberError};
 use super::driver::Driver;
@@ -26,27 +26,7 @@ use crate::sys;
 use crate::threads::spawn_quietly;
 
 /// The longest name of a header's receiver, bytes.
-pub const MAX_RECEIVER_NAME: usize = 255;
-
-/// Why a header was not created, or not accepted.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum HeaderError {
-    /// The member does not run.
-    Unavailable(Status),
-    /// The receiver's name is empty or longer than [`MAX_RECEIVER_NAME`] bytes.
-    ReceiverName {
-        /// Its length in bytes.
-        length: usize,
-    },
-    /// The header was refused.
-    Refused(HeaderRefusal),
-}
-
-impl From<Status> for HeaderError {
-    fn from(status: Status) -> Self {
-        Self::Unavailable(status)
-    }
-}
+const MAX_RECEIVER_NAME: usize = 255;
 
 /// A running member of a flock. Dropping it stops the member.
 ///
@@ -83,7 +63,7 @@ impl Member {
         let waker = Arc::new(Waker::new().map_err(os("opening a pair of sockets"))?);
         let refused = |address| move |error| MemberError::System(format!("cannot listen on {address}: {error}"));
         let socket = listen.map(|address| Socket::open(address).map_err(refused(address))).transpose()?;
-        let local_address = socket.as_ref().map(Socket::address);
+        let local_address = socket.as_ref().map(|socket| socket.address);
         let round = Duration::from_nanos(settings.tuning.round_ns);
         let host = MemberHost::new(Arc::clone(&base), wall_ns);
         let machine = Machine::new(settings, &host);
@@ -131,8 +111,8 @@ impl Member {
     ///
     /// # Errors
     ///
-    /// The [`Status`] of a member that does not run.
-    pub fn attach(&self, clock: Arc<dyn FlockClock>) -> Result<(), Status> {
+    /// [`MemberError::Unavailable`].
+    pub fn attach(&self, clock: Arc<dyn FlockClock>) -> Result<(), MemberError> {
         let before = self.shared.running()?.host.clock.replace(clock);
         drop(before); // after the lock was released
         Ok(())
@@ -153,8 +133,8 @@ impl Member {
     ///
     /// # Errors
     ///
-    /// The [`Status`] of a member that does not run.
-    pub fn rotate(&self, keyring: Keyring) -> Result<(), Status> {
+    /// [`MemberError::Unavailable`].
+    pub fn rotate(&self, keyring: Keyring) -> Result<(), MemberError> {
         self.shared.running()?.machine.set_keyring(keyring);
         Ok(())
     }
@@ -164,10 +144,10 @@ impl Member {
     ///
     /// # Errors
     ///
-    /// [`HeaderError::ReceiverName`] or [`HeaderError::Unavailable`].
-    pub fn header(&self, receiver: &str) -> Result<String, HeaderError> {
+    /// [`MemberError::ReceiverName`] or [`MemberError::Unavailable`].
+    pub fn header(&self, receiver: &str) -> Result<String, MemberError> {
         if receiver.is_empty() || receiver.len() > MAX_RECEIVER_NAME {
-            return Err(HeaderError::ReceiverName { length: receiver.len() });
+            return Err(MemberError::ReceiverName(receiver.len()));
         }
         let mut core = self.shared.running()?;
         let Core { machine, host } = &mut *core;
@@ -178,22 +158,22 @@ impl Member {
     ///
     /// # Errors
     ///
-    /// [`HeaderError::Refused`] or [`HeaderError::Unavailable`].
-    pub fn accept_header(&self, text: &str) -> Result<AcceptedHeader, HeaderError> {
+    /// [`MemberError::Header`] or [`MemberError::Unavailable`].
+    pub fn accept_header(&self, text: &str) -> Result<AcceptedHeader, MemberError> {
         let received_ns = self.shared.base.raw_ns();
-        self.shared.running()?.machine.accept_header(text, received_ns).map_err(HeaderError::Refused)
+        self.shared.running()?.machine.accept_header(text, received_ns).map_err(MemberError::Header)
     }
 
     /// Creates the header of the reply to a message whose header was accepted.
     ///
     /// # Errors
     ///
-    /// [`HeaderError::Refused`] if the header was not accepted, or too long ago, or if there were too many unknown senders since;
-    /// or [`HeaderError::Unavailable`].
-    pub fn reply_header(&self, text: &str) -> Result<String, HeaderError> {
+    /// [`MemberError::Header`] if the header was not accepted, or too long ago, or if there were too many unknown senders since;
+    /// or [`MemberError::Unavailable`].
+    pub fn reply_header(&self, text: &str) -> Result<String, MemberError> {
         let mut core = self.shared.running()?;
         let Core { machine, host } = &mut *core;
-        machine.reply_header(text, host).map_err(HeaderError::Refused)
+        machine.reply_header(text, host).map_err(MemberError::Header)
     }
 
     /// How long an accepted header had been on its way; `None` while the clock of its sender has not been measured.
@@ -201,8 +181,8 @@ impl Member {
     /// # Errors
     ///
     /// As [`Member::reply_header`].
-    pub fn transit(&self, text: &str) -> Result<Option<Measured>, HeaderError> {
-        self.shared.running()?.machine.transit(text).map_err(HeaderError::Refused)
+    pub fn transit(&self, text: &str) -> Result<Option<Measured>, MemberError> {
+        self.shared.running()?.machine.transit(text).map_err(MemberError::Header)
     }
 
     /// The transitions after the one with this serial number, oldest first. If there are none, this waits for one, at most for
@@ -213,7 +193,7 @@ impl Member {
 
     /// The condition of the member's thread.
     pub fn status(&self) -> Status {
-        if self.is_detached() { Status::Detached } else { self.shared.transitions.status() }
+        self.shared.status()
     }
 
     /// Whether this is a copy in a forked child.
@@ -260,11 +240,5 @@ impl Drop for Member {
         } else {
             self.stop();
         }
-    }
-}
-
-impl std::fmt::Debug for Member {
-    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
-        f.debug_struct("Member").field("local_address", &self.local_address).finish_non_exhaustive()
     }
 }

@@ -20,7 +20,7 @@ mod socket;
 mod transitions;
 
 pub use config::{FlockClock, MemberConfig, MemberError};
-pub use handle::{HeaderError, MAX_RECEIVER_NAME, Member};
+pub use handle::Member;
 pub use peers::NameReport;
 pub use report::{IoReport, MemberReport};
 pub use transitions::{Status, Transition};

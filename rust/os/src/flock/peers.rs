@@ -36,10 +36,11 @@ impl PeerList {
         check_count("peers", texts.len(), MAX_PEERS)?;
         let mut list = Self::default();
         for text in texts {
+            let invalid = |reason| MemberError::Setting(format!("peer {text:?}: {reason}"));
             if let Ok(address) = text.parse() {
-                list.addresses.push(check_address(address).map_err(|reason| invalid(text, reason))?);
+                list.addresses.push(check_address(address).map_err(invalid)?);
             } else {
-                list.names.push(parse_name(text).map_err(|reason| invalid(text, reason))?);
+                list.names.push(parse_name(text).map_err(invalid)?);
             }
         }
         check_count("names among the peers", list.names.len(), MAX_NAMES)?;
@@ -50,10 +51,6 @@ impl PeerList {
 fn check_count(kind: &str, count: usize, max: usize) -> Result<(), MemberError> {
     let too_many = || MemberError::Setting(format!("{count} {kind}, and at most {max} are allowed"));
     if count > max { Err(too_many()) } else { Ok(()) }
-}
-
-fn invalid(peer: &str, reason: &str) -> MemberError {
-    MemberError::Setting(format!("peer {peer:?}: {reason}"))
 }
 
 fn check_address(address: SocketAddr) -> Result<SocketAddr, &'static str> {
@@ -108,8 +105,7 @@ pub struct NameReport {
 
 #[derive(Debug, Default)]
 struct State {
-    addresses: Vec<SocketAddr>,
-    names: Vec<Name>,
+    peers: PeerList,
     /// Counts the lists of peers, so that answers for a former one are ignored.
     list: u64,
     /// Whether the member has to read the addresses again.
@@ -145,8 +141,7 @@ impl Directory {
             })?;
             state.resolving = true;
         }
-        state.addresses = list.addresses;
-        state.names = list.names;
+        state.peers = list;
         state.list += 1;
         state.changed = true;
         drop(state);
@@ -161,12 +156,12 @@ impl Directory {
         if !std::mem::take(&mut state.changed) {
             return None;
         }
-        let resolved = state.names.iter().flat_map(|name| name.report.addresses.iter());
-        Some(state.addresses.iter().chain(resolved).copied().take(MAX_PEERS).collect())
+        let resolved = state.peers.names.iter().flat_map(|name| name.report.addresses.iter());
+        Some(state.peers.addresses.iter().chain(resolved).copied().take(MAX_PEERS).collect())
     }
 
     pub(super) fn names(&self) -> Vec<NameReport> {
-        self.lock().names.iter().map(|name| name.report.clone()).collect()
+        self.lock().peers.names.iter().map(|name| name.report.clone()).collect()
     }
 
     /// Ends the thread as soon as the resolver returns.
@@ -178,8 +173,7 @@ impl Directory {
     fn resolve(&self) {
         while let Some((list, names)) = self.to_resolve() {
             for (index, name) in names.iter().enumerate() {
-                let answer = look_up(name);
-                if !self.record(list, index, answer) {
+                if !self.record(list, index, look_up(name)) {
                     break;
                 }
             }
@@ -192,11 +186,11 @@ impl Directory {
     /// `None` if there are no names or the member has stopped. Then the thread ends.
     fn to_resolve(&self) -> Option<(u64, Vec<Name>)> {
         let mut state = self.lock();
-        if state.closed || state.names.is_empty() {
+        if state.closed || state.peers.names.is_empty() {
             state.resolving = false;
             return None;
         }
-        Some((state.list, state.names.clone()))
+        Some((state.list, state.peers.names.clone()))
     }
 
     /// False if the list has been replaced.
@@ -205,7 +199,7 @@ impl Directory {
         if state.closed || state.list != list {
             return false;
         }
-        let Some(Name { report, .. }) = state.names.get_mut(index) else { return false };
+        let report = &mut state.peers.names[index].report;
         report.resolved = true;
         match answer {
             // The former addresses stay: a name server that is down is no reason to leave the flock.

@@ -1,14 +1,15 @@
 //! What the handle of a member shares with its thread, and the [`Waker`] of that thread.
 
-use std::io::{self, ErrorKind, Read, Write};
+use std::io::{self, Write};
 use std::os::fd::{AsFd, BorrowedFd};
 use std::os::unix::net::UnixStream;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use flocktime_core::{Steering, TimeSource, fork};
 use flocktime_flock::Machine;
 
+use super::config::MemberError;
 use super::host::MemberHost;
 use super::peers::Directory;
 use super::report::Io;
@@ -41,8 +42,8 @@ impl Shared {
         self.generation != fork::generation()
     }
 
-    pub(super) fn is_stopping(&self) -> bool {
-        self.stopping.load(Ordering::Acquire)
+    pub(super) fn status(&self) -> Status {
+        if self.is_detached() { Status::Detached } else { self.transitions.status() }
     }
 
     /// Locks the machine. An error if a thread has panicked while it used the machine.
@@ -52,13 +53,10 @@ impl Shared {
     }
 
     /// Locks the machine if the member runs.
-    pub(super) fn running(&self) -> Result<MutexGuard<'_, Core>, Status> {
-        if self.is_detached() {
-            return Err(Status::Detached);
-        }
-        match self.transitions.status() {
-            Status::Running => self.core(),
-            ended => Err(ended),
+    pub(super) fn running(&self) -> Result<MutexGuard<'_, Core>, MemberError> {
+        match self.status() {
+            Status::Running => self.core().map_err(MemberError::Unavailable),
+            ended => Err(MemberError::Unavailable(ended)),
         }
     }
 }
@@ -85,14 +83,7 @@ impl Waker {
     }
 
     pub(super) fn clear(&self) {
-        let mut bytes = [0; 64];
-        loop {
-            match (&self.receiver).read(&mut bytes) {
-                Ok(length) if length == bytes.len() => {}
-                Err(error) if error.kind() == ErrorKind::Interrupted => {}
-                _ => return,
-            }
-        }
+        let _ends_when_empty = io::copy(&mut &self.receiver, &mut io::sink());
     }
 
     pub(super) fn as_fd(&self) -> BorrowedFd<'_> {

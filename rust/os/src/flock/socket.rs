@@ -15,8 +15,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(10);
 
 pub(super) struct Socket {
     /// With the real port, so that the socket is opened again on the same one.
-    address: SocketAddr,
-    family: Family,
+    pub(super) address: SocketAddr,
+    pub(super) family: Family,
     /// The open socket, or the time of the next attempt to open it.
     inner: Result<DatagramSocket, Instant>,
     failures: u32,
@@ -28,16 +28,8 @@ pub(super) struct Socket {
 impl Socket {
     pub(super) fn open(address: SocketAddr) -> io::Result<Self> {
         let socket = DatagramSocket::open(address)?;
-        let (address, family) = (socket.local_address()?, socket.family());
+        let (address, family) = (socket.address, socket.family);
         Ok(Self { address, family, inner: Ok(socket), failures: 0, pause: FIRST_PAUSE, overflowed: 0 })
-    }
-
-    pub(super) fn address(&self) -> SocketAddr {
-        self.address
-    }
-
-    pub(super) fn family(&self) -> Family {
-        self.family
     }
 
     pub(super) fn inner(&self) -> Option<&DatagramSocket> {

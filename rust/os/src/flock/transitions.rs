@@ -79,14 +79,11 @@ impl Transitions {
         wrong.sort_by(|one, other| id(one).cmp(&id(other)));
         wrong.truncate(MAX_WRONG);
         let mut inner = self.lock();
-        if inner
-            .entries
-            .back()
-            .is_some_and(|last| last.state == state && last.wrong.iter().map(id).eq(wrong.iter().map(id)))
-        {
+        let last = inner.entries.back().expect("the state at the start is one");
+        if last.state == state && last.wrong.iter().map(id).eq(wrong.iter().map(id)) {
             return;
         }
-        let serial = inner.entries.back().map_or(1, |last| last.serial + 1);
+        let serial = last.serial + 1;
         if inner.entries.len() == KEPT {
             inner.entries.pop_front();
         }

@@ -188,7 +188,7 @@ fn headers_need_no_socket() {
 /// The source of a member without peers shows the OS clock.
 #[test]
 fn a_lone_member_shows_the_os_clock() {
-    let member = start(MemberConfig { listen: Some(loopback()), ..MemberConfig::new(settings(1)) });
+    let member = start(MemberConfig { listen: Some(loopback()), ..plain_config(settings(1)) });
     until(&member, "running", |report| report.flock.as_ref().is_some_and(|flock| flock.round > 5));
     let source = SteeredSource::new(OsSource, member.steering().clone());
     let [before, shown, after] = [&OsSource as &dyn TimeSource, &source, &OsSource].map(TimeSource::wall_ns);

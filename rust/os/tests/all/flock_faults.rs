@@ -74,7 +74,10 @@ fn a_member_stops_at_once() {
     });
     member.stop();
     assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
-    assert_eq!((member.status(), member.rotate(keyring(2))), (Status::Stopped, Err(Status::Stopped)));
+    assert_eq!(
+        (member.status(), member.rotate(keyring(2))),
+        (Status::Stopped, Err(MemberError::Unavailable(Status::Stopped)))
+    );
     assert!(member.header("peer").is_err());
     assert!(!member.report().io.listening);
     slow.listen = member.local_address();
@@ -131,9 +134,9 @@ fn a_closed_port_does_no_harm() {
 fn start_errors_give_the_reason() {
     let base = skewed(0, 0.0);
     let taken = start(config(1, &base));
-    let refused = Member::start(MemberConfig { listen: taken.local_address(), ..config(2, &base) }, None);
+    let refused = Member::start(MemberConfig { listen: taken.local_address(), ..config(2, &base) }, None).err();
     let expected = format!("cannot listen on {}: ", address(&taken));
-    assert!(matches!(&refused, Err(MemberError::System(text)) if text.starts_with(&expected)), "{refused:?}");
+    assert!(matches!(&refused, Some(MemberError::System(text)) if text.starts_with(&expected)), "{refused:?}");
 }
 
 /// A member continues while H stands still, and after H has gone back.
@@ -227,7 +230,7 @@ fn a_panic_is_reported() {
     let report = until(member, "failed", |report| report.status != Status::Running);
     assert_eq!(report.status, Status::Failed { reason: "broken clock".to_owned() });
     assert_eq!((report.flock, report.io.listening), (None, false));
-    assert_eq!(member.rotate(keyring(1)), Err(report.status));
+    assert_eq!(member.rotate(keyring(1)), Err(MemberError::Unavailable(report.status)));
     assert!(member.wait_state(1_000, TIMEOUT).is_empty());
     member.stop();
 }

@@ -37,9 +37,14 @@ pub(crate) fn loopback() -> SocketAddr {
     "127.0.0.1:0".parse().expect("an address")
 }
 
+/// No socket, the OS clock, names resolved every 30 seconds.
+pub(crate) fn plain_config(settings: Settings) -> MemberConfig {
+    MemberConfig { listen: None, settings, base: None, resolve_every: Duration::from_secs(30) }
+}
+
 pub(crate) fn config(node: u64, base: &Skewed) -> MemberConfig {
     let base: Arc<dyn TimeSource> = Arc::new(base.clone());
-    MemberConfig { listen: Some(loopback()), base: Some(base), ..MemberConfig::new(settings(node)) }
+    MemberConfig { listen: Some(loopback()), base: Some(base), ..plain_config(settings(node)) }
 }
 
 pub(crate) fn start(config: MemberConfig) -> Member {

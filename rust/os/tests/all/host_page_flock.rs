@@ -9,7 +9,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread;
 use std::time::{Duration, Instant};
 
-use crate::flocks::{Skewed, TIMEOUT, address, config, flock, loopback, reach, set_peers, skewed};
+use crate::flocks::{Skewed, TIMEOUT, address, config, flock, loopback, plain_config, reach, set_peers, skewed};
 use crate::host_page_world::{Directory, memories, overwrite_memory};
 use flocktime_core::{
     BoundSource, Clock, Config, Discipline, Guidance, ManualSource, OsSource, SourceFailed, SteeredSource, TimeSource,
@@ -352,11 +352,11 @@ fn a_member_that_cannot_start_gives_the_role_back() {
     let page = open(&directory.path().join("page"));
     let role = take(&page, LONG_ROUND_NS);
     let taken = std::net::UdpSocket::bind(loopback()).expect("a port");
-    let wrong = MemberConfig { listen: taken.local_addr().ok(), ..MemberConfig::new(Settings::new(1, 2, 3)) };
+    let wrong = MemberConfig { listen: taken.local_addr().ok(), ..plain_config(Settings::new(1, 2, 3)) };
     assert!(Member::start(wrong, Some(role)).is_err());
     assert_eq!(page.status().following, Following::Detached);
     let role = take(&page, LONG_ROUND_NS);
-    let member = Member::start(MemberConfig::new(Settings::new(1, 2, 3)), Some(role)).expect("it starts");
+    let member = Member::start(plain_config(Settings::new(1, 2, 3)), Some(role)).expect("it starts");
     assert_eq!(page.status().following, Following::Waiting);
     assert_eq!(member.report().io.replaced_by, None);
 }
