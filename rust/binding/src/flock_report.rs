@@ -1,16 +1,20 @@
 //! Reports of members as dictionaries of plain numbers and strings.
 
 use flocktime_flock::correction::State;
-use flocktime_flock::{Counters, PeerReport, RefusedSender, Report};
+use flocktime_flock::{PeerReport, RefusedSender, Report};
 use flocktime_os::flock::{MemberReport, NameReport, Status};
 use pyo3::prelude::*;
-use pyo3::types::{PyDict, PyList};
+use pyo3::types::{IntoPyDict, PyDict};
 
 use crate::convert::set_fields;
 
 /// Nanoseconds as microseconds.
 pub(crate) fn us(ns: Option<f64>) -> Option<f64> {
     ns.map(|ns| ns / 1e3)
+}
+
+fn each<T, U>(items: &[T], convert: impl Fn(&T) -> PyResult<U>) -> PyResult<Vec<U>> {
+    items.iter().map(convert).collect()
 }
 
 fn report_dict<'py>(py: Python<'py>, report: &Report) -> PyResult<Bound<'py, PyDict>> {
@@ -20,12 +24,9 @@ fn report_dict<'py>(py: Python<'py>, report: &Report) -> PyResult<Bound<'py, PyD
     set_fields!(values, report, [raw_ns, time_ns, offset_ns, error_ns, os_offset_ns, gate_ns]);
     set_fields!(values, report, [rate, rate_settled, slew, utc_slew, suspects_itself, shared_origins]);
     values.set_item("utc", report.utc.map(|utc| (utc.ns, utc.error_ns)))?;
-    let peers: Vec<_> = report.peers.iter().map(|peer| peer_dict(py, peer)).collect::<PyResult<_>>()?;
-    values.set_item("peers", PyList::new(py, peers)?)?;
-    values.set_item("counters", counters_dict(py, &report.counters)?)?;
-    let refused: Vec<_> =
-        report.refused.iter().map(|sender| refused_dict(py, sender, report.round)).collect::<PyResult<_>>()?;
-    values.set_item("refused", refused)?;
+    values.set_item("peers", each(&report.peers, |peer| peer_dict(py, peer))?)?;
+    values.set_item("counters", report.counters.named().into_py_dict(py)?)?;
+    values.set_item("refused", each(&report.refused, |sender| refused_dict(py, sender, report.round))?)?;
     Ok(values)
 }
 
@@ -52,44 +53,23 @@ fn peer_dict<'py>(py: Python<'py>, peer: &PeerReport) -> PyResult<Bound<'py, PyD
     Ok(values)
 }
 
-fn counters_dict<'py>(py: Python<'py>, counters: &Counters) -> PyResult<Bound<'py, PyDict>> {
-    let values = PyDict::new(py);
-    for (name, count) in counters.named() {
-        values.set_item(name, count)?;
-    }
-    Ok(values)
-}
-
 pub(crate) fn member_report_dict<'py>(py: Python<'py>, report: &MemberReport) -> PyResult<Bound<'py, PyDict>> {
+    let (status, failure) = match &report.status {
+        Status::Running => ("running", None),
+        Status::Stopped => ("stopped", None),
+        Status::Failed { reason } => ("failed", Some(reason)),
+        Status::Detached => ("detached", None),
+    };
+    let io = report.io.counters().into_py_dict(py)?;
+    set_fields!(io, report.io, [listening, kernel_clock_refused]);
+    io.set_item("failure", failure)?;
+    io.set_item("last_error", &report.io.last_error)?;
     let values = PyDict::new(py);
-    values.set_item(
-        "status",
-        match report.status {
-            Status::Running => "running",
-            Status::Stopped => "stopped",
-            Status::Failed { .. } => "failed",
-            Status::Detached => "detached",
-        },
-    )?;
-    let flock = report.flock.as_ref().map(|flock| report_dict(py, flock)).transpose()?;
-    values.set_item("flock", flock)?;
-    values.set_item("io", io_dict(py, report)?)?;
+    values.set_item("status", status)?;
+    values.set_item("flock", report.flock.as_ref().map(|flock| report_dict(py, flock)).transpose()?)?;
+    values.set_item("io", io)?;
     values.set_item("replaced_by", report.io.replaced_by)?;
-    let names: Vec<_> = report.names.iter().map(|name| name_dict(py, name)).collect::<PyResult<_>>()?;
-    values.set_item("names", PyList::new(py, names)?)?;
-    Ok(values)
-}
-
-fn io_dict<'py>(py: Python<'py>, report: &MemberReport) -> PyResult<Bound<'py, PyDict>> {
-    let values = PyDict::new(py);
-    for (name, count) in report.io.counters() {
-        values.set_item(name, count)?;
-    }
-    values.set_item("listening", report.io.listening)?;
-    values.set_item("kernel_clock_refused", report.io.kernel_clock_refused)?;
-    let failure = if let Status::Failed { reason } = &report.status { Some(reason.as_str()) } else { None };
-    values.set_item("failure", failure)?;
-    values.set_item("last_error", report.io.last_error.as_deref())?;
+    values.set_item("names", each(&report.names, |name| name_dict(py, name))?)?;
     Ok(values)
 }
 

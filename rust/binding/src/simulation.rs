@@ -11,21 +11,12 @@ use pyo3::prelude::*;
 pub(crate) fn simulate(py: Python<'_>, scenario: &str, seed: u64, progress: Option<Py<PyAny>>) -> PyResult<String> {
     let scenario = Scenario::from_json(scenario).map_err(PyValueError::new_err)?;
     let mut raised = None;
-    let outcome = py.detach(|| {
-        let mut report = |share: f64| match &progress {
-            None => true,
-            Some(callback) => {
-                Python::attach(|py| match callback.call1(py, (share,)).and_then(|go_on| go_on.is_truthy(py)) {
-                    Ok(go_on) => go_on,
-                    Err(error) => {
-                        raised = Some(error);
-                        false
-                    }
-                })
-            }
-        };
-        run(&scenario, seed, &mut report).map(|outcome| serde_json::to_string(&outcome))
-    });
+    let mut report = |share: f64| {
+        let Some(callback) = &progress else { return true };
+        let go_on = Python::attach(|py| callback.call1(py, (share,))?.is_truthy(py));
+        go_on.map_err(|error| raised = Some(error)).unwrap_or(false)
+    };
+    let outcome = py.detach(|| run(&scenario, seed, &mut report).map(|outcome| serde_json::to_string(&outcome)));
     if let Some(error) = raised {
         return Err(error);
     }
