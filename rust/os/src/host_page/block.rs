@@ -56,35 +56,24 @@ pub(super) struct Header {
 
 impl Header {
     pub(super) fn to_block(self) -> Block {
-        let mut fields = Fields::default();
-        fields.put(PAGE_MAGIC);
-        fields.put(&MAJOR.to_be_bytes());
-        fields.put(&MINOR.to_be_bytes());
-        fields.put(&(BLOCK as u32).to_be_bytes());
-        fields.put(&self.id);
-        for number in [self.node, self.file.inode, self.file.born_ns, self.created_us] {
-            fields.put(&number.to_be_bytes());
-        }
-        fields.sealed()
+        let version = [MAJOR, MINOR].map(u16::to_be_bytes);
+        let numbers = [self.node, self.file.inode, self.file.born_ns, self.created_us].map(u64::to_be_bytes);
+        sealed(&[PAGE_MAGIC, version.as_flattened(), &(BLOCK as u32).to_be_bytes(), &self.id, numbers.as_flattened()])
     }
 
     pub(super) fn from_block(block: &Block) -> Result<Self, Fault> {
-        let mut fields = Fields::new(block);
-        if fields.take::<16>() != *PAGE_MAGIC {
+        if !block.starts_with(PAGE_MAGIC) {
             return Err(Fault::Foreign);
         }
-        // Read before the checksum is judged: another version may calculate it differently.
-        let major = u16::from_be_bytes(fields.take());
         if !is_genuine(block) {
             return Err(Fault::Damaged { what: "header" });
         }
+        let major = u16::from_be_bytes(field(block, 16));
         if major != MAJOR {
             return Err(Fault::Version { found: major });
         }
-        let _minor: [u8; 2] = fields.take();
-        let size = u32::from_be_bytes(fields.take());
-        let id = fields.take();
-        let [node, inode, born_ns, created_us] = [(); 4].map(|()| u64::from_be_bytes(fields.take()));
+        let (size, id) = (u32::from_be_bytes(field(block, 20)), field(block, 24));
+        let [node, inode, born_ns, created_us] = [40, 48, 56, 64].map(|at| u64::from_be_bytes(field(block, at)));
         if size as usize != BLOCK || node > MAX_NODE {
             return Err(Fault::Damaged { what: "header" });
         }
@@ -116,26 +105,16 @@ pub(super) type MemoryId = [u8; 16];
 
 impl Record {
     pub(super) fn to_block(self) -> Block {
-        let mut fields = Fields::default();
-        fields.put(RECORD_MAGIC);
-        fields.put(&self.page);
-        for number in [self.sequence, self.bound, self.limit, self.written_us] {
-            fields.put(&number.to_be_bytes());
-        }
-        fields.put(&self.process.to_be_bytes());
-        fields.put(&self.memory);
-        fields.sealed()
+        let numbers = [self.sequence, self.bound, self.limit, self.written_us].map(u64::to_be_bytes);
+        sealed(&[RECORD_MAGIC, &self.page, numbers.as_flattened(), &self.process.to_be_bytes(), &self.memory])
     }
 
     /// `None` if the block is torn, damaged, or belongs to another page.
     pub(super) fn from_block(block: &Block, page: [u8; 16]) -> Option<Self> {
-        let mut fields = Fields::new(block);
-        let ours = fields.take::<16>() == *RECORD_MAGIC && fields.take::<16>() == page && is_genuine(block);
-        ours.then(|| {
-            let [sequence, bound, limit, written_us] = [(); 4].map(|()| u64::from_be_bytes(fields.take()));
-            let process = u32::from_be_bytes(fields.take());
-            Self { page, sequence, bound, limit, written_us, process, memory: fields.take() }
-        })
+        let ours = block.starts_with(RECORD_MAGIC) && field(block, 16) == page && is_genuine(block);
+        let [sequence, bound, limit, written_us] = [32, 40, 48, 56].map(|at| u64::from_be_bytes(field(block, at)));
+        let (process, memory) = (u32::from_be_bytes(field(block, 64)), field(block, 68));
+        ours.then_some(Self { page, sequence, bound, limit, written_us, process, memory })
     }
 }
 
@@ -148,37 +127,16 @@ fn is_genuine(block: &Block) -> bool {
     block[BLOCK - DIGEST..] == digest(block)
 }
 
-/// Reads or writes the fields of a block in order.
-struct Fields {
-    block: Block,
-    at: usize,
+/// The field at this offset of `docs/wire-format.md`.
+fn field<const N: usize>(block: &Block, at: usize) -> [u8; N] {
+    std::array::from_fn(|place| block[at + place])
 }
 
-impl Default for Fields {
-    fn default() -> Self {
-        Self { block: [0; BLOCK], at: 0 }
-    }
-}
-
-impl Fields {
-    const fn new(block: &Block) -> Self {
-        Self { block: *block, at: 0 }
-    }
-
-    fn put(&mut self, bytes: &[u8]) {
-        self.block[self.at..self.at + bytes.len()].copy_from_slice(bytes);
-        self.at += bytes.len();
-    }
-
-    fn take<const N: usize>(&mut self) -> [u8; N] {
-        let field = std::array::from_fn(|place| self.block[self.at + place]);
-        self.at += N;
-        field
-    }
-
-    fn sealed(mut self) -> Block {
-        let sum = digest(&self.block);
-        self.block[BLOCK - DIGEST..].copy_from_slice(&sum);
-        self.block
-    }
+/// A block with these fields, then zeros, and the digest.
+fn sealed(fields: &[&[u8]]) -> Block {
+    let (mut block, fields) = ([0; BLOCK], fields.concat());
+    block[..fields.len()].copy_from_slice(&fields);
+    let sum = digest(&block);
+    block[BLOCK - DIGEST..].copy_from_slice(&sum);
+    block
 }

@@ -12,9 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use flocktime_core::fork;
 use portable_atomic::AtomicU128;
 
-use super::block::{
-    BLOCK, FORMER_SIZE, FileIdentity, HEADER_AT, Header, MemoryId, PAGE_MAGIC, RECORDS_AT, Record, SIZE,
-};
+use super::block::{BLOCK, FORMER_SIZE, FileIdentity, HEADER_AT, Header, MemoryId, PAGE_MAGIC, Record, SIZE};
 use super::disk::{Disk, PageFile, read_ledger};
 use super::fault::Fault;
 use super::lease::{Renewals, units};
@@ -247,12 +245,10 @@ fn write_all(path: &Path, node: u64, first: Record) -> Result<File, Fault> {
     let identity = FileIdentity::of(&file).map_err(Fault::os("reading its metadata"))?;
     let header = Header { id: first.page, node, file: identity, created_us: first.written_us };
     // All blocks, so that the file system has space for them from now on.
-    let mut bytes = vec![0; SIZE as usize];
-    let mut put = |at: u64, block: &[u8]| bytes[at as usize..at as usize + block.len()].copy_from_slice(block);
-    put(HEADER_AT, &header.to_block());
-    put(RECORDS_AT[0], &Record { sequence: 0, ..first }.to_block());
-    put(RECORDS_AT[1], &first.to_block());
-    file.write_all_at(&bytes, 0).and_then(|()| file.sync_all()).map_err(Fault::os("writing it"))?;
+    let blocks = [header.to_block(), Record { sequence: 0, ..first }.to_block(), first.to_block()];
+    file.write_all_at(blocks.as_flattened(), HEADER_AT)
+        .and_then(|()| file.sync_all())
+        .map_err(Fault::os("writing it"))?;
     Ok(file)
 }
 
