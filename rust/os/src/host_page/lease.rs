@@ -13,7 +13,7 @@ use flocktime_core::{LEASE_UNIT_US, Timestamp, Unleased, fork, upper_half};
 
 use super::block::{RECORDS_AT, Record};
 use super::disk::{Disk, read_block, read_ledger};
-use super::ledger::{Entry, Ledger};
+use super::ledger::Ledger;
 use super::live::Mapping;
 use super::page_time::STEP_US;
 use super::{HostPage, now_us};
@@ -108,9 +108,8 @@ impl HostPage {
     /// Timestamps may be ahead of the time, as after each start without memory. If each renewal then added a lease, a service that is
     /// restarted again and again would get ahead further and further. So it adds a small part, unless timestamps have used it up.
     pub(super) fn extend(&self, least: u64, is_start: bool) -> io::Result<()> {
-        let disk: &dyn Disk = self.disk.as_deref().unwrap_or(&*self.file);
         let (live, page, process) = (&self.live, self.header.id, process::id());
-        let ledger = read_ledger(disk, page)?;
+        let ledger = read_ledger(&*self.disk, page)?;
         self.repair(&ledger, 0);
         live.writer.store(process, Ordering::Relaxed);
         let state = &live.state;
@@ -124,12 +123,12 @@ impl HostPage {
         let bound = bound.max(leased).max(durable);
         let model =
             Record { page, sequence: 0, bound, limit: bound, written_us: now_us(), process, memory: self.memory };
-        for entry in ledger.entries(model, bound, leased, live.confirmed(), 2 * self.lease) {
-            write(disk, entry, ledger.0[entry.slot])?;
+        for (slot, record) in ledger.entries(model, leased, live.confirmed(), 2 * self.lease) {
+            write(&*self.disk, RECORDS_AT[slot], record, ledger.0[slot])?;
             // Before `confirm` wakes the callers, which may read these.
             self.renewals.errno.store(0, Ordering::Relaxed);
-            self.renewals.done.fetch_add(u64::from(entry.record.bound == bound), Ordering::Relaxed);
-            live.confirm(entry.record.sequence, entry.record.bound);
+            self.renewals.done.fetch_add(u64::from(record.bound == bound), Ordering::Relaxed);
+            live.confirm(record.sequence, record.bound);
         }
         Ok(())
     }
@@ -141,10 +140,10 @@ impl HostPage {
         let Some(beginning) = ledger.beginning() else { return false };
         let is_lost = live.state.genuine(node).is_none();
         if is_lost {
-            live.restart(beginning.bound.max(least), node);
+            live.restart(beginning.max(least), node);
         }
         if is_lost || !ledger.has_confirmed(live.confirmed(), live.state.leased()) {
-            live.confirm(ledger.latest().map_or(0, |latest| latest.sequence), beginning.bound);
+            live.confirm(ledger.latest().map_or(0, |latest| latest.sequence), beginning);
         }
         is_lost
     }
@@ -263,10 +262,9 @@ type Stored = (u64, Timestamp, Option<u64>);
 
 /// Makes a record durable. If the disk does not confirm it, the previous content is written back. Otherwise each start that fails
 /// would continue from the bound of the one before, and the page would get ahead by one lease each time.
-fn write(disk: &dyn Disk, entry: Entry, before: Option<Record>) -> io::Result<()> {
-    let at = RECORDS_AT[entry.slot];
+fn write(disk: &dyn Disk, at: u64, record: Record, before: Option<Record>) -> io::Result<()> {
     let kept = read_block(disk, at)?;
-    disk.write(at, &entry.record.to_block()).and_then(|()| disk.sync()).inspect_err(|_| {
+    disk.write(at, &record.to_block()).and_then(|()| disk.sync()).inspect_err(|_| {
         let kept = before.map_or(kept, |record| Record { written_us: now_us(), ..record }.to_block());
         let _best_effort = disk.write(at, &kept);
     })

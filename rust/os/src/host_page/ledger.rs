@@ -14,22 +14,6 @@ use super::block::{MemoryId, Record};
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Ledger(pub(super) [Option<Record>; 2]);
 
-/// A record to write, and its place.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Entry {
-    pub(super) slot: usize,
-    pub(super) record: Record,
-}
-
-/// Where timestamps begin after a crash of the machine.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Beginning {
-    /// Every timestamp ever issued is below this.
-    pub(super) bound: u64,
-    /// The slot of the unreadable record.
-    pub(super) damaged: Option<usize>,
-}
-
 impl Ledger {
     /// The record with the highest sequence number.
     pub(super) fn latest(&self) -> Option<&Record> {
@@ -57,36 +41,32 @@ impl Ledger {
         self.0.iter().any(|record| record.is_none_or(|record| (record.sequence, record.bound) == (sequence, leased)))
     }
 
-    /// `None` if neither record is readable.
-    pub(super) fn beginning(&self) -> Option<Beginning> {
-        match self.0 {
-            [Some(_), Some(_)] => Some(Beginning { bound: self.latest()?.bound, damaged: None }),
-            [None, Some(left)] => Some(Beginning { bound: left.limit, damaged: Some(0) }),
-            [Some(left), None] => Some(Beginning { bound: left.limit, damaged: Some(1) }),
-            [None, None] => None,
-        }
+    /// Where timestamps begin after a crash of the machine: every timestamp ever issued is below this. `None` if neither record is
+    /// readable.
+    pub(super) fn beginning(&self) -> Option<u64> {
+        self.latest().map(|latest| if self.damaged().is_some() { latest.limit } else { latest.bound })
     }
 
-    /// The records that extend the lease to `bound`: one, or two if the first has to raise the limit, or if the memory is new. Otherwise
-    /// the loss of one record would lead back to the old memory. The disk has to confirm each of them before the next one is written.
+    /// The slot of an unreadable record.
+    pub(super) fn damaged(&self) -> Option<usize> {
+        self.0.iter().position(Option::is_none)
+    }
+
+    /// The slots and records that extend the lease to the bound of `model`: one, or two if the first has to raise the limit, or if the
+    /// memory is new. Otherwise the loss of one record would lead back to the old memory. The disk has to confirm each of them before
+    /// the next one is written.
     ///
     /// `leased` is the present bound, which the record with the sequence number `confirmed` made durable. `margin` is how far the
     /// next bound may exceed the new one.
-    pub(super) fn entries(&self, model: Record, bound: u64, leased: u64, confirmed: u64, margin: u64) -> Vec<Entry> {
-        let mut sequence = self.latest().map_or(0, |latest| latest.sequence);
-        let mut slot = self.free_slot(confirmed);
-        let mut entries = Vec::with_capacity(2);
-        let mut add = |slot, bound: u64, limit| {
-            sequence += 1;
-            entries.push(Entry { slot, record: Record { sequence, bound, limit, ..model } });
-        };
-        let limit = bound.saturating_add(margin);
-        if self.0[1 - slot].is_some_and(|kept| kept.limit < bound || kept.memory != model.memory) {
-            add(slot, leased, limit);
-            slot = 1 - slot;
+    pub(super) fn entries(&self, model: Record, leased: u64, confirmed: u64, margin: u64) -> Vec<(usize, Record)> {
+        let sequence = self.latest().map_or(0, |latest| latest.sequence) + 1;
+        let record = Record { sequence, limit: model.bound.saturating_add(margin), ..model };
+        let slot = self.free_slot(confirmed);
+        if self.0[1 - slot].is_some_and(|kept| kept.limit < model.bound || kept.memory != model.memory) {
+            vec![(slot, Record { bound: leased, ..record }), (1 - slot, Record { sequence: sequence + 1, ..record })]
+        } else {
+            vec![(slot, record)]
         }
-        add(slot, bound, limit);
-        entries
     }
 
     /// The slot that may be overwritten: never that of the confirmed record. A record that was written but not confirmed looks

@@ -137,8 +137,7 @@ impl Mapping {
     pub(super) fn create(page: &File) -> Result<(Self, MemoryId), Fault> {
         let mut id = [0; 16];
         getrandom::fill(&mut id).map_err(|error| Fault::Os { what: "getting random bytes", error: error.into() })?;
-        let path = path(id);
-        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(&path);
+        let file = OpenOptions::new().read(true).write(true).create_new(true).mode(0o600).open(path(id));
         let file = file.map_err(Fault::os("creating its shared memory in /dev/shm"))?;
         let prepare = || {
             let users = page.metadata()?;

@@ -50,8 +50,8 @@ use live::Mapping;
 pub struct HostPage {
     header: Header,
     file: Arc<PageFile>,
-    /// Replaces `file` for lease records, in tests.
-    disk: Option<Box<dyn Disk>>,
+    /// Stores the lease records. It is `file`, except in tests.
+    disk: Arc<dyn Disk>,
     live: Mapping,
     memory: MemoryId,
     /// The length of the lease, in the unit of upper halves.

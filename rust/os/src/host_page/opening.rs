@@ -41,7 +41,7 @@ pub struct PageConfig {
     /// How long to wait for another process that is writing to the page.
     pub lock_timeout: Duration,
     /// Where to write lease records instead of the file. For tests.
-    pub disk: Option<Box<dyn Disk>>,
+    pub disk: Option<Arc<dyn Disk>>,
 }
 
 impl Default for PageConfig {
@@ -85,8 +85,8 @@ impl HostPage {
         let Shared { live, memory, is_new: is_replaced } = share_memory(&file, &header, config.lock_timeout)?;
         let mut page = Self {
             header,
+            disk: config.disk.unwrap_or_else(|| file.clone()),
             file,
-            disk: config.disk,
             steering: Arc::new(PageSteering::new(live.clone())),
             live,
             memory,
@@ -112,18 +112,17 @@ impl HostPage {
     /// Begins the state of new or damaged memory, and renews the lease if it is due. Short-lived processes that open a page in use do
     /// not need to write each time.
     fn begin(&mut self, is_replaced: bool, modified: SystemTime, timeout: Duration) -> Result<(), Fault> {
-        let disk: &dyn Disk = self.disk.as_deref().unwrap_or(&*self.file);
-        let read = || read_ledger(disk, self.header.id).map_err(Fault::os("reading"));
-        let is_complete = read()?.0.iter().all(Option::is_some);
+        let read = || read_ledger(&*self.disk, self.header.id).map_err(Fault::os("reading"));
+        let is_complete = read()?.damaged().is_none();
         if is_complete && self.live.state.genuine(self.header.node).is_some() && !self.is_due() {
             return Ok(());
         }
         let live = self.live.clone();
         let _lock = lock(&live, timeout)?;
         let ledger = read()?; // again, because another process may have been writing
-        let beginning = ledger.beginning().ok_or(Fault::Damaged { what: "both records of the lease" })?;
+        ledger.beginning().ok_or(Fault::Damaged { what: "both records of the lease" })?;
         let restored = restored_at(modified, &ledger, self.lease);
-        self.damaged_record = beginning.damaged;
+        self.damaged_record = ledger.damaged();
         let is_lost = self.repair(&ledger, restored.unwrap_or(0));
         if is_lost && self.found == Found::Attached {
             self.found = match restored {
@@ -163,7 +162,7 @@ fn share_memory(file: &Arc<PageFile>, header: &Header, timeout: Duration) -> Res
         if is_new.is_none() {
             // Then timestamps begin at the durable bound, above all that were issued, as they do in the first versions.
             let ledger = read_ledger(&**file, header.id).map_err(Fault::os("reading"))?;
-            live.restart(ledger.beginning().map_or(0, |beginning| beginning.bound), header.node);
+            live.restart(ledger.beginning().unwrap_or(0), header.node);
         }
         drop(lock);
         return Ok(Shared { live, memory: [0; 16], is_new: is_new == Some(true) });

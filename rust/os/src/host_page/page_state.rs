@@ -31,18 +31,14 @@ pub struct PageState {
     /// That of `page`, one pointer closer.
     live: Mapping,
     on_expiry: OnExpiry,
-    interrupted: Box<dyn Fn() -> bool + Send + Sync>,
+    interrupted: fn() -> bool,
 }
 
 impl PageState {
     /// A wait for the lease ends when `interrupted` returns true.
-    pub fn new(
-        page: Arc<HostPage>,
-        on_expiry: OnExpiry,
-        interrupted: impl Fn() -> bool + Send + Sync + 'static,
-    ) -> Self {
+    pub fn new(page: Arc<HostPage>, on_expiry: OnExpiry, interrupted: fn() -> bool) -> Self {
         let live = page.live.clone();
-        Self { page, live, on_expiry, interrupted: Box::new(interrupted) }
+        Self { page, live, on_expiry, interrupted }
     }
 
     /// As [`LeasedState::extend_lease`], but never waits, whatever the policy.

@@ -177,7 +177,7 @@ impl Host {
         let mut config = PageConfig::default();
         if path.is_file() {
             let file = OpenOptions::new().read(true).write(true).open(path).expect("the file");
-            config.disk = Some(Box::new(FailingDisk { file, faults: Arc::clone(&self.faults) }));
+            config.disk = Some(Arc::new(FailingDisk { file, faults: Arc::clone(&self.faults) }));
         }
         HostPage::open(path, config)
     }
