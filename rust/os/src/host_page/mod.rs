@@ -85,36 +85,26 @@ pub enum Found {
     Restored,
 }
 
-/// A snapshot of a page. Other processes may change the page at the same time.
+/// A snapshot of a page. Other processes may change the page at the same time. `python/flocktime/_common/stats.py` says what the
+/// fields without a description here mean.
 #[derive(Clone, Debug)]
+#[allow(missing_docs, reason = "see above")]
 pub struct PageStatus {
-    /// The file.
     pub path: PathBuf,
-    /// Identifies the page, whatever its path.
     pub id: [u8; 16],
-    /// The node id of all its clocks.
     pub node: u64,
-    /// How this process found it.
     pub found: Found,
-    /// The record that was unreadable then. Timestamps have begun at the limit of the other one.
     pub damaged_record: Option<usize>,
     /// The latest timestamp of all processes.
     pub latest: Timestamp,
-    /// The bound: all timestamps are below it until the lease is renewed.
     pub leased_until: Timestamp,
-    /// The length of the lease, microseconds.
     pub lease_us: u64,
-    /// The sequence number of the latest durable record.
     pub sequence: u64,
-    /// The process that renewed the lease last.
     pub writer: u32,
-    /// Renewals by this process.
     pub renewals: u64,
-    /// Renewals that the operating system refused this process.
     pub failures: u64,
     /// The error number of this process's latest attempt; zero if it succeeded.
     pub errno: i32,
-    /// What the clocks of the page follow.
     pub following: Following,
     /// The age of the flock's line, nanoseconds, if clocks follow one.
     pub guidance_age_ns: Option<u64>,
