@@ -14,6 +14,7 @@ mod live;
 mod opening;
 mod page_state;
 mod page_time;
+#[cfg_attr(not(any(target_os = "linux", target_os = "android")), path = "other_platforms.rs")]
 mod platform;
 mod publisher_role;
 #[cfg(any(target_os = "linux", target_os = "android"))]

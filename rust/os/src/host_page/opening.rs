@@ -18,7 +18,7 @@ use super::fault::Fault;
 use super::lease::{Renewals, units};
 use super::ledger::Ledger;
 use super::live::{self, Mapping, WriteLock};
-use super::platform::{IS_LINUX, kernel_wall_us};
+use super::platform::kernel_wall_us;
 use super::steering_slot::PageSteering;
 use super::{Found, HostPage, WallClock, now_us};
 use crate::random::fresh_node;
@@ -69,7 +69,7 @@ impl HostPage {
     /// The file is not a usable page, or the operating system refuses.
     pub fn open(path: &Path, config: PageConfig) -> Result<Arc<Self>, Fault> {
         sys::watch_forks();
-        if !IS_LINUX {
+        if cfg!(not(any(target_os = "linux", target_os = "android"))) {
             return Err(Fault::Unsupported { what: "Linux" });
         }
         if !AtomicU128::is_lock_free() {
