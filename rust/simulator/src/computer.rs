@@ -1,6 +1,6 @@
 //! A computer: its clocks, and the process of a member that runs on it.
 
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 
 use flocktime_core::Steering;
@@ -19,34 +19,16 @@ const PORT: u16 = 4747;
 const PLACE_BITS: u32 = 15;
 const GENERATION_MASK: u32 = (1 << (24 - PLACE_BITS)) - 1;
 
-/// The address of a member: its place in the flock, and how many members were there before.
-#[derive(Clone, Copy, Debug)]
-pub(crate) struct Address {
-    pub(crate) place: u32,
-    generation: u32,
+/// The address of the member at this place in the flock, after so many others were there. Only nine bits of that number count.
+fn address(place: u32, generation: u32) -> SocketAddr {
+    let host = (generation & GENERATION_MASK) << PLACE_BITS | place;
+    (Ipv4Addr::from_bits(10 << 24 | host), PORT).into()
 }
 
-impl Address {
-    pub(crate) fn first(place: u32) -> Self {
-        Self { place, generation: 0 }
-    }
-
-    pub(crate) fn to_socket(self) -> SocketAddr {
-        let host = (self.generation & GENERATION_MASK) << PLACE_BITS | self.place;
-        SocketAddr::V4(SocketAddrV4::new(Ipv4Addr::from_bits(10 << 24 | host), PORT))
-    }
-
-    /// The inverse of [`Address::to_socket`]. The generation is known to nine bits only.
-    pub(crate) fn from_socket(address: SocketAddr) -> Option<Self> {
-        let SocketAddr::V4(address) = address else { return None };
-        let host = address.ip().to_bits() & 0x00FF_FFFF;
-        Some(Self { place: host & ((1 << PLACE_BITS) - 1), generation: host >> PLACE_BITS })
-    }
-
-    /// Whether messages to one of these addresses reach the other.
-    pub(crate) fn is(self, other: Self) -> bool {
-        self.to_socket() == other.to_socket()
-    }
+/// The place of the member with this address.
+pub(crate) fn place_of(address: SocketAddr) -> u32 {
+    let SocketAddr::V4(address) = address else { unreachable!("all members have IPv4 addresses") };
+    address.ip().to_bits() & ((1 << PLACE_BITS) - 1)
 }
 
 /// A running process: a real machine and a real clock.
@@ -90,7 +72,10 @@ impl Process {
 }
 
 pub(crate) struct Computer {
-    pub(crate) address: Address,
+    pub(crate) place: u32,
+    /// How many computers were at this place before.
+    generation: u32,
+    pub(crate) address: SocketAddr,
     pub(crate) oscillator: Oscillator,
     pub(crate) os_clock: OsClock,
     pub(crate) process: Option<Box<Process>>,
@@ -109,8 +94,8 @@ pub(crate) struct Computer {
 }
 
 impl Computer {
-    pub(crate) fn new(address: Address, true_ns: i64, clocks: &Clocks, seeds: Seeds, condition: Condition) -> Self {
-        let object = [address.place.into(), address.generation.into(), 0];
+    pub(crate) fn new(place: u32, generation: u32, true_ns: i64, clocks: &Clocks, seeds: Seeds) -> Self {
+        let object = [place.into(), generation.into(), 0];
         let mut random = seeds.stream(Purpose::Oscillator, object);
         let rate = random.normal(clocks.rate_sd_ppm).clamp(-clocks.rate_max_ppm, clocks.rate_max_ppm);
         // It has been running for an hour to a month.
@@ -118,7 +103,7 @@ impl Computer {
         let mut oscillator = Oscillator::new(up_ns, rate, *clocks, random);
         let h_ns = oscillator.at(true_ns);
         let mut random = seeds.stream(Purpose::OsClock, object);
-        let os_clock = if address.place < clocks.ntp_members {
+        let os_clock = if place < clocks.ntp_members {
             let sd_ns = clocks.ntp_sd_ms * 1e6;
             let offset_ns = random.normal(sd_ns).clamp(-4.0 * sd_ns, 4.0 * sd_ns) as i64;
             OsClock::Synchronised { offset_ns, error_ns: (4.0 * sd_ns) as u64 }
@@ -126,11 +111,13 @@ impl Computer {
             OsClock::set(true_ns, h_ns, random.normal(clocks.offset_sd_ms * 1e6) as i64)
         };
         Self {
-            address,
+            place,
+            generation,
+            address: address(place, generation),
             oscillator,
             os_clock,
             process: None,
-            condition,
+            condition: Condition::Honest,
             wrong_times: None,
             paused_until_ns: i64::MIN,
             waiting: 0,
@@ -142,8 +129,7 @@ impl Computer {
 
     /// Another computer at the same place, with a new address. Messages and timers of the old one are void.
     pub(crate) fn replace(&mut self, true_ns: i64, clocks: &Clocks, seeds: Seeds) {
-        let address = Address { generation: self.address.generation.wrapping_add(1), ..self.address };
-        let new = Self::new(address, true_ns, clocks, seeds, Condition::Honest);
+        let new = Self::new(self.place, self.generation.wrapping_add(1), true_ns, clocks, seeds);
         *self = Self { timer: (i64::MAX, self.timer.1), starts: self.starts, ..new };
     }
 
@@ -158,7 +144,7 @@ impl Computer {
         new_origin: bool,
     ) {
         self.starts += 1;
-        let member = [self.address.place.into(), self.address.generation.into(), 0];
+        let member = [self.place.into(), self.generation.into(), 0];
         let start = [member[0], member[1], self.starts.into()];
         let mut ids = seeds.stream(Purpose::Identity, start);
         let origin = if new_origin { ids.word() } else { seeds.word(Purpose::Identity, member) };

@@ -8,10 +8,10 @@ use std::net::SocketAddr;
 use flocktime_flock::keyring::Keyring;
 use twox_hash::XxHash3_64;
 
-use crate::computer::{Address, Computer, Process};
+use crate::computer::{Computer, Process};
 use crate::network::Network;
 use crate::observer::Observer;
-use crate::outcome::{Condition, Outcome};
+use crate::outcome::Outcome;
 use crate::queue::{Event, Message, Queue};
 use crate::random::{Purpose, Seeds};
 use crate::results;
@@ -65,21 +65,19 @@ impl<'a> Engine<'a> {
         let seeds = Seeds(seed);
         let key = Keyring::new(&[(1, b"the simulated flock's secret key")]);
         let keyring = if scenario.gossip.signed { key.expect("a valid key") } else { Keyring::default() };
-        let mut conditions = vec![Condition::Honest; scenario.nodes as usize];
+        let computer = |place| Computer::new(place, 0, 0, &scenario.clocks, seeds);
+        let mut computers: Vec<Computer> = (0..scenario.nodes).map(computer).collect();
         for fault in &scenario.faults {
             for member in fault.members.members(scenario.nodes) {
-                let condition = &mut conditions[member as usize];
+                let condition = &mut computers[member as usize].condition;
                 *condition = fault.kind.condition().max(*condition);
             }
         }
-        let computer =
-            |(place, condition)| Computer::new(Address::first(place as u32), 0, &scenario.clocks, seeds, condition);
-        let computers: Vec<Computer> = conditions.into_iter().enumerate().map(computer).collect();
         Self {
             scenario,
             seeds,
             now_ns: 0,
-            observer: Observer::new(computers.len()),
+            observer: Observer::new(&computers),
             computers,
             queue: Queue::default(),
             trace: 0,
@@ -150,7 +148,7 @@ impl<'a> Engine<'a> {
             self.seeds.stream(Purpose::Contacts, [at.into(), 0, 0]).shuffle_front(&mut others, CONTACTS);
             others.truncate(CONTACTS);
         }
-        others.into_iter().map(|place| self.computers[place as usize].address.to_socket()).collect()
+        others.into_iter().map(|place| self.computers[place as usize].address).collect()
     }
 
     fn wake(&mut self, at: u32, timer: u32) {
@@ -182,7 +180,7 @@ impl<'a> Engine<'a> {
         let Process { machine, environment, .. } = process;
         if let Some((message, bytes)) = datagram {
             let received_ns = message.received_ns.unwrap_or(h_ns);
-            machine.receive(message.from.to_socket(), bytes, received_ns, environment, &mut send);
+            machine.receive(message.from, bytes, received_ns, environment, &mut send);
         } else {
             machine.tick(environment, &mut send);
             process.publish();

@@ -6,7 +6,7 @@ use flocktime_flock::Route;
 use flocktime_flock::correction::State;
 
 use crate::clocks::START_NS;
-use crate::computer::{Address, Computer, Process};
+use crate::computer::{Computer, Process, place_of};
 use crate::network::Cut;
 use crate::outcome::{Accusation, Condition, Sample, Totals};
 use crate::statistics::Spread;
@@ -41,8 +41,8 @@ pub(crate) struct Observer {
     reference: Option<FlockTime>,
     /// For each place, the clock in the previous sample if it was synchronised.
     before: Vec<Option<i64>>,
-    /// For each place, how many members consider it wrong: now, and the most so far; and the first sample in which one does.
-    accusers: Vec<[u32; 3]>,
+    /// For each place, also if no member has considered it wrong.
+    accusations: Vec<Accusation>,
 }
 
 /// The clocks in a sample, nanoseconds, and the physical times of timestamps, microseconds.
@@ -62,8 +62,14 @@ struct Clocks {
 }
 
 impl Observer {
-    pub(crate) fn new(members: usize) -> Self {
-        Self { before: vec![None; members], accusers: vec![[0; 3]; members], ..Self::default() }
+    pub(crate) fn new(computers: &[Computer]) -> Self {
+        let none = |&Computer { place, condition, .. }: &Computer| Accusation {
+            member: place,
+            condition,
+            ..Accusation::default()
+        };
+        let accusations = computers.iter().map(none).collect();
+        Self { before: vec![None; computers.len()], accusations, ..Self::default() }
     }
 
     /// The time with which a timestamp is compared, nanoseconds since 1970. `None` if the member is not honest and synchronised, or
@@ -108,7 +114,7 @@ impl Observer {
         let mut clocks = Clocks::default();
         let mut rates: Vec<f64> = Vec::new();
         for computer in computers.iter_mut() {
-            let place = computer.address.place as usize;
+            let place = computer.place as usize;
             rates.extend((computer.condition == Condition::Honest).then(|| computer.oscillator.rate_ppm()));
             let time_ns = self.measure(true_ns, computer, &mut sample, &mut clocks);
             if let (Some(time_ns), Some(cut)) = (time_ns, cut) {
@@ -202,24 +208,26 @@ impl Observer {
 
     /// Counts for each member how many honest synchronised ones consider it wrong.
     fn count_accusers(&mut self, computers: &[Computer], sample: &mut Sample) {
-        self.accusers.iter_mut().for_each(|[now, ..]| *now = 0);
+        self.accusations.iter_mut().for_each(|accused| accused.accusers = 0);
         let honest = computers.iter().filter(|computer| computer.condition == Condition::Honest);
         let processes = honest.filter_map(|computer| computer.process.as_deref());
         for process in processes.filter(|process| process.is_synchronised()) {
             for peer in process.machine.wrong_peers() {
                 let Route::Address(address) = peer.route else { continue };
-                let Some(accused) = Address::from_socket(address) else { continue };
+                let place = place_of(address) as usize;
                 // An earlier member at this place is gone.
-                if computers[accused.place as usize].address.is(accused) {
-                    let [now, most, first] = &mut self.accusers[accused.place as usize];
-                    *first = if *most == 0 { self.series.len() as u32 } else { *first };
-                    *now += 1;
-                    *most = (*now).max(*most);
+                if computers[place].address == address {
+                    let accused = &mut self.accusations[place];
+                    if accused.max_accusers == 0 {
+                        accused.first_sample = self.series.len() as u32;
+                    }
+                    accused.accusers += 1;
+                    accused.max_accusers = accused.max_accusers.max(accused.accusers);
                 }
             }
         }
-        for (&[accusers, ..], computer) in self.accusers.iter().zip(computers) {
-            if computer.condition == Condition::Honest {
+        for &Accusation { accusers, condition, .. } in &self.accusations {
+            if condition == Condition::Honest {
                 sample.honest_accused += u32::from(accusers > 0);
             } else {
                 sample.accusers = sample.accusers.max(accusers);
@@ -228,16 +236,9 @@ impl Observer {
     }
 
     /// The members that others considered wrong, those with the most accusers first.
-    pub(crate) fn accusations(&self, computers: &[Computer]) -> Vec<Accusation> {
-        let accused = self.accusers.iter().zip(computers).filter(|([_, most, _], _)| *most > 0);
-        let accusation = |(&[accusers, max_accusers, first_sample], computer): (&[u32; 3], &Computer)| Accusation {
-            member: computer.address.place,
-            condition: computer.condition,
-            accusers,
-            max_accusers,
-            first_sample,
-        };
-        let mut accusations: Vec<Accusation> = accused.map(accusation).collect();
+    pub(crate) fn accusations(&self) -> Vec<Accusation> {
+        let mut accusations = self.accusations.clone();
+        accusations.retain(|accused| accused.max_accusers > 0);
         accusations.sort_by_key(|accused| (Reverse(accused.max_accusers), accused.member));
         accusations
     }

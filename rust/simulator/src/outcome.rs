@@ -111,7 +111,7 @@ pub enum Condition {
 }
 
 /// A member that others considered wrong.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize)]
 pub struct Accusation {
     pub member: u32,
     pub condition: Condition,

@@ -1,10 +1,9 @@
 //! The events of a run in the order of true time.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 
 use flocktime_core::Timestamp;
-
-use crate::computer::Address;
 
 /// What can happen. Computers are identified by their place.
 #[derive(Debug)]
@@ -30,8 +29,8 @@ pub(crate) enum Event {
 
 #[derive(Clone, Debug)]
 pub(crate) struct Message {
-    pub(crate) from: Address,
-    pub(crate) to: Address,
+    pub(crate) from: SocketAddr,
+    pub(crate) to: SocketAddr,
     /// When it arrived, by the receiver's oscillator, if it waits for a stopped process.
     pub(crate) received_ns: Option<u64>,
     pub(crate) content: Content,
@@ -49,7 +48,8 @@ pub(crate) enum Content {
 pub(crate) struct Queue {
     /// By time and order: at the same instant, the event that was scheduled first happens first.
     events: BTreeMap<(i64, u64), Event>,
-    scheduled: u64,
+    /// The number of events scheduled so far.
+    pub(crate) scheduled: u64,
 }
 
 impl Queue {
@@ -63,10 +63,5 @@ impl Queue {
         let next = self.events.first_entry().filter(|next| next.key().0 <= end_ns)?;
         let ((at_ns, _), event) = next.remove_entry();
         Some((at_ns, event))
-    }
-
-    /// The number of events scheduled so far.
-    pub(crate) fn scheduled(&self) -> u64 {
-        self.scheduled
     }
 }

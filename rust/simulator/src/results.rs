@@ -4,7 +4,7 @@ use flocktime_flock::correction::State;
 use flocktime_flock::{PeerReport, Route};
 
 use crate::clocks::START_NS;
-use crate::computer::{Address, Computer};
+use crate::computer::{Computer, place_of};
 use crate::engine::Engine;
 use crate::outcome::{Condition, MemberOutcome, Outcome, Sample, Summary};
 use crate::statistics::Spread;
@@ -17,7 +17,7 @@ const TIME_TO_JOIN_NS: i64 = 60_000_000_000;
 pub(crate) fn outcome(mut engine: Engine<'_>) -> Outcome {
     let now_ns = engine.now_ns;
     let mut totals = engine.observer.totals;
-    totals.events = engine.queue.scheduled();
+    totals.events = engine.queue.scheduled;
     let joins_s = &mut engine.observer.joins_s;
     joins_s.sort_by(f64::total_cmp);
     let [join_median_s, join_max_s] = [joins_s.get(joins_s.len() / 2), joins_s.last()].map(Option::<&f64>::copied);
@@ -35,7 +35,7 @@ pub(crate) fn outcome(mut engine: Engine<'_>) -> Outcome {
         let late = process.joined_ns.is_none() && now_ns - process.started_ns >= TIME_TO_JOIN_NS;
         summary.never_joined += u32::from(late && computer.condition == Condition::Honest);
     }
-    let mut accused = engine.observer.accusations(&engine.computers);
+    let mut accused = engine.observer.accusations();
     accused.truncate(MAX_ACCUSED);
     let flock_ns = engine.observer.flock.map(|flock| flock.time_at(now_ns));
     let small = engine.computers.len() <= MAX_MEMBERS;
@@ -85,7 +85,7 @@ fn summarise(series: &[Sample]) -> Summary {
 
 fn describe(computer: &mut Computer, now_ns: i64, flock_ns: Option<i64>) -> MemberOutcome {
     let readings = computer.read(now_ns);
-    let (member, condition) = (computer.address.place, computer.condition);
+    let (member, condition) = (computer.place, computer.condition);
     let down = MemberOutcome { member, condition, state: "down", ..MemberOutcome::default() };
     let Some(process) = computer.process.as_deref() else { return down };
     process.environment.set(readings, None);
@@ -94,7 +94,7 @@ fn describe(computer: &mut Computer, now_ns: i64, flock_ns: Option<i64>) -> Memb
     let is_distant = |peer: &&PeerReport| peer.offset_ns.is_some_and(|offset_ns| offset_ns.abs() > max_drift_ns);
     let distant = report.peers.iter().filter(is_distant);
     let place = |route: &Route| match route {
-        Route::Address(address) => Address::from_socket(*address).map(|address| address.place),
+        Route::Address(address) => Some(place_of(*address)),
         Route::Receiver(_) | Route::Sender { .. } => None,
     };
     let next_us = process.environment.next_us();

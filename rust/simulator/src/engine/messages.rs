@@ -8,7 +8,7 @@ use flocktime_flock::correction::State;
 use twox_hash::XxHash3_64;
 
 use super::Engine;
-use crate::computer::Address;
+use crate::computer::place_of;
 use crate::outcome::Condition;
 use crate::queue::{Content, Event, Message};
 use crate::random::Purpose;
@@ -21,8 +21,7 @@ const MAX_WAITING: u32 = 256;
 impl Engine<'_> {
     pub(super) fn send_datagrams(&mut self, at: u32, datagrams: Vec<(SocketAddr, Vec<u8>)>) {
         for (to, mut bytes) in datagrams {
-            let to = Address::from_socket(to).expect("machines send to members only");
-            if let Some(change) = self.change(at, to.place) {
+            if let Some(change) = self.change(at, place_of(to)) {
                 bytes = change.packet(&bytes, &self.keyring).expect("a valid packet");
             }
             let totals = &mut self.observer.totals;
@@ -33,12 +32,12 @@ impl Engine<'_> {
         }
     }
 
-    fn send(&mut self, at: u32, to: Address, content: Content) {
+    fn send(&mut self, at: u32, to: SocketAddr, content: Content) {
         let purpose = match content {
             Content::Packet(_) => Purpose::Delay,
             Content::Timestamp(_) => Purpose::TrafficDelay,
         };
-        let fate = self.network.fate(purpose, self.now_ns, at, to.place);
+        let fate = self.network.fate(purpose, self.now_ns, at, place_of(to));
         let mut message = Message { from: self.computers[at as usize].address, to, received_ns: None, content };
         // Applications use connections, which repair damage.
         if let (Some(damage), Content::Packet(bytes)) = (fate.damage, &mut message.content) {
@@ -72,9 +71,9 @@ impl Engine<'_> {
     }
 
     pub(super) fn arrive(&mut self, mut message: Box<Message>) {
-        let at = message.to.place;
+        let at = place_of(message.to);
         let computer = &mut self.computers[at as usize];
-        if computer.process.is_none() || !message.to.is(computer.address) {
+        if computer.process.is_none() || message.to != computer.address {
             self.observer.totals.unreachable += u64::from(matches!(message.content, Content::Packet(_)));
             return;
         }
@@ -90,7 +89,7 @@ impl Engine<'_> {
         }
         computer.waiting = 0;
         match &message.content {
-            Content::Timestamp(remote) => self.merge(at, message.from.place, *remote),
+            Content::Timestamp(remote) => self.merge(at, place_of(message.from), *remote),
             Content::Packet(bytes) => {
                 self.observer.totals.delivered += 1;
                 self.trace =
