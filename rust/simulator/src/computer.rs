@@ -1,18 +1,15 @@
 //! A computer: its clocks, and the process of a member that runs on it.
 
 use std::net::{Ipv4Addr, SocketAddr};
-use std::sync::Arc;
 
-use flocktime_core::Steering;
 use flocktime_flock::correction::State;
-use flocktime_flock::keyring::Keyring;
 use flocktime_flock::{Machine, OsTime, Settings};
 
 use crate::clocks::{OsClock, Oscillator};
 use crate::environment::Environment;
 use crate::outcome::Condition;
 use crate::random::{Purpose, Seeds, Stream};
-use crate::scenario::{Clocks, Scenario};
+use crate::scenario::Clocks;
 
 const PORT: u16 = 4747;
 /// The bits of an IP address that hold the place.
@@ -35,7 +32,6 @@ pub(crate) fn place_of(address: SocketAddr) -> u32 {
 pub(crate) struct Process {
     pub(crate) machine: Machine,
     pub(crate) environment: Environment,
-    steering: Arc<Steering>,
     /// True time of its start.
     pub(crate) started_ns: i64,
     /// True time of its first synchronisation.
@@ -61,13 +57,7 @@ impl Process {
     }
 
     pub(crate) fn is_synchronised(&self) -> bool {
-        self.machine.state() == State::Synchronised && self.called.is_some()
-    }
-
-    /// Lets the clock follow the guidance of the machine.
-    pub(crate) fn publish(&self) {
-        let published = self.steering.publish(&self.machine.guidance());
-        debug_assert!(published, "no other thread publishes");
+        self.machine.state() == State::Synchronised
     }
 }
 
@@ -77,7 +67,7 @@ pub(crate) struct Computer {
     generation: u32,
     pub(crate) address: SocketAddr,
     pub(crate) oscillator: Oscillator,
-    pub(crate) os_clock: OsClock,
+    os_clock: OsClock,
     pub(crate) process: Option<Box<Process>>,
     pub(crate) condition: Condition,
     /// The number of the fault because of which it sends wrong times now.
@@ -134,38 +124,25 @@ impl Computer {
     }
 
     /// Starts a process. It has the address and the origin of the previous one, or a new origin.
-    pub(crate) fn boot(
-        &mut self,
-        true_ns: i64,
-        scenario: &Scenario,
-        keyring: &Keyring,
-        seeds: Seeds,
-        contacts: &[SocketAddr],
-        new_origin: bool,
-    ) {
+    pub(crate) fn boot(&mut self, true_ns: i64, settings: &Settings, seeds: Seeds, new_origin: bool) -> &mut Machine {
         self.starts += 1;
         let member = [self.place.into(), self.generation.into(), 0];
         let start = [member[0], member[1], self.starts.into()];
         let mut ids = seeds.stream(Purpose::Identity, start);
         let origin = if new_origin { ids.word() } else { seeds.word(Purpose::Identity, member) };
         let node = ids.word() >> 16;
-        let steering = Arc::new(Steering::default());
-        let max_drift_us = (scenario.gossip.max_drift_ms * 1e6 / 1e3) as u64;
-        let random = seeds.stream(Purpose::Machine, start);
-        let environment = Environment::new(Arc::clone(&steering), node, max_drift_us, random);
+        let max_drift_us = (settings.tuning.max_drift_ns / 1e3) as u64;
+        let environment = Environment::new(node, max_drift_us, seeds.stream(Purpose::Machine, start));
         environment.set(self.read(true_ns), None);
-        let settings = Settings {
-            keyring: keyring.clone(),
-            fanout: scenario.gossip.fanout as usize,
-            view: scenario.gossip.view as usize,
-            steer: scenario.gossip.steer,
-            tuning: scenario.gossip.tuning(),
-            ..Settings::new(node, ids.word(), origin)
-        };
-        let mut machine = Machine::new(settings, &environment);
-        machine.set_peers(contacts);
-        let process = Process { machine, environment, steering, started_ns: true_ns, joined_ns: None, called: None };
-        self.process = Some(Box::new(process));
+        let machine =
+            Machine::new(Settings { node, incarnation: ids.word(), origin, ..settings.clone() }, &environment);
+        let process = Process { machine, environment, started_ns: true_ns, joined_ns: None, called: None };
+        &mut self.process.insert(Box::new(process)).machine
+    }
+
+    /// Sets the OS clock to this offset from true time.
+    pub(crate) fn set_os_clock(&mut self, true_ns: i64, offset_ns: i64) {
+        self.os_clock = OsClock::set(true_ns, self.oscillator.at(true_ns), offset_ns);
     }
 
     /// The oscillator and the OS clock.

@@ -5,7 +5,7 @@ mod messages;
 
 use std::net::SocketAddr;
 
-use flocktime_flock::keyring::Keyring;
+use flocktime_flock::Settings;
 use twox_hash::XxHash3_64;
 
 use crate::computer::{Computer, Process};
@@ -31,7 +31,8 @@ pub(crate) struct Engine<'a> {
     /// A hash of all packets and corrections.
     pub(crate) trace: u64,
     network: Network,
-    keyring: Keyring,
+    /// Those of all members, except for their ids.
+    settings: Settings,
 }
 
 /// Simulates a scenario. The same scenario and seed give the same outcome to the bit.
@@ -63,8 +64,6 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(f64) -> bool
 impl<'a> Engine<'a> {
     fn new(scenario: &'a Scenario, seed: u64) -> Self {
         let seeds = Seeds(seed);
-        let key = Keyring::new(&[(1, b"the simulated flock's secret key")]);
-        let keyring = if scenario.gossip.signed { key.expect("a valid key") } else { Keyring::default() };
         let computer = |place| Computer::new(place, 0, 0, &scenario.clocks, seeds);
         let mut computers: Vec<Computer> = (0..scenario.nodes).map(computer).collect();
         for fault in &scenario.faults {
@@ -82,7 +81,7 @@ impl<'a> Engine<'a> {
             queue: Queue::default(),
             trace: 0,
             network: Network::new(scenario, seeds),
-            keyring,
+            settings: scenario.gossip.settings(),
         }
     }
 
@@ -134,11 +133,10 @@ impl<'a> Engine<'a> {
     fn boot(&mut self, at: u32, new_origin: bool) {
         let contacts = self.contacts(at);
         let computer = &mut self.computers[at as usize];
-        computer.boot(self.now_ns, self.scenario, &self.keyring, self.seeds, &contacts, new_origin);
+        computer.boot(self.now_ns, &self.settings, self.seeds, new_origin).set_peers(&contacts);
         computer.timer.0 = i64::MAX;
-        let start = computer.starts;
         self.set_timer(at);
-        self.schedule_talk(at, start);
+        self.schedule_talk(at);
     }
 
     /// The addresses that a member is told.
@@ -169,12 +167,10 @@ impl<'a> Engine<'a> {
     /// Lets a machine receive a datagram, or do what is due.
     fn call_machine(&mut self, at: u32, datagram: Option<(&Message, &[u8])>) {
         let now_ns = self.now_ns;
+        let h_ns = self.enter_now(at);
         let computer = &mut self.computers[at as usize];
-        let readings = computer.read(now_ns);
-        let h_ns = readings.0;
         let Some(process) = computer.process.as_deref_mut() else { return };
-        process.environment.set(readings, self.observer.expected_ns(now_ns, computer.condition, process));
-        let (before_ns, joined) = (process.shown_at(h_ns), process.machine.guidance().in_force);
+        let before_ns = process.shown_at(h_ns);
         let mut datagrams = Vec::new();
         let mut send = |to: SocketAddr, bytes: &[u8]| datagrams.push((to, bytes.to_vec()));
         let Process { machine, environment, .. } = process;
@@ -183,11 +179,12 @@ impl<'a> Engine<'a> {
             machine.receive(message.from, bytes, received_ns, environment, &mut send);
         } else {
             machine.tick(environment, &mut send);
-            process.publish();
-            let line = process.machine.discipline().to_words().map(u64::to_le_bytes);
+            let published = environment.steering.publish(&machine.guidance());
+            debug_assert!(published, "no other thread publishes");
+            let line = machine.discipline().to_words().map(u64::to_le_bytes);
             self.trace = XxHash3_64::oneshot_with_seed(self.trace ^ now_ns as u64, line.as_flattened());
         }
-        self.observer.machine_called(now_ns, computer.condition, process, h_ns, before_ns, joined);
+        self.observer.machine_called(now_ns, computer.condition, process, before_ns);
         self.send_datagrams(at, datagrams);
     }
 

@@ -42,6 +42,8 @@ pub(crate) struct Tally {
 
 pub(crate) struct Environment {
     pub(crate) clock: Clock<SteeredSource<Readings>>,
+    /// What the clock follows.
+    pub(crate) steering: Arc<Steering>,
     /// Timestamps in packets that were refused for drift.
     pub(crate) refused: Cell<u64>,
     readings: Readings,
@@ -51,17 +53,17 @@ pub(crate) struct Environment {
     last: Cell<Timestamp>,
     /// The flock's time now, nanoseconds since 1970. `None` if timestamps are not compared with it.
     expected_ns: Cell<Option<i64>>,
-    tally: Cell<Tally>,
+    pub(crate) tally: Cell<Tally>,
 }
 
 impl Environment {
-    /// The clock follows `steering`.
-    pub(crate) fn new(steering: Arc<Steering>, node: u64, max_drift_us: u64, random: Stream) -> Self {
-        let readings = Readings::default();
+    pub(crate) fn new(node: u64, max_drift_us: u64, random: Stream) -> Self {
+        let (readings, steering) = (Readings::default(), Arc::<Steering>::default());
         let policies = Policies { max_drift_us: Some(max_drift_us), ..Policies::default() };
         let config = Config { node: Some(node), policies, ..Config::new(move || node) };
         Self {
-            clock: Clock::new(SteeredSource::new(readings.clone(), steering), config),
+            clock: Clock::new(SteeredSource::new(readings.clone(), Arc::clone(&steering)), config),
+            steering,
             refused: Cell::default(),
             readings,
             os: Cell::new(OsTime { wall_ns: 0, error_ns: None }),
@@ -96,11 +98,6 @@ impl Environment {
 
     pub(crate) fn update(&self, remote: Timestamp, trusted: bool) -> Result<Timestamp, ClockError> {
         self.count(self.clock.update(remote, None, trusted))
-    }
-
-    /// Returns the tally and begins a new one.
-    pub(crate) fn take_tally(&self) -> Tally {
-        self.tally.take()
     }
 
     fn count(&self, issued: Result<Timestamp, ClockError>) -> Result<Timestamp, ClockError> {

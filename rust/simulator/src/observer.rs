@@ -2,8 +2,8 @@
 
 use std::cmp::Reverse;
 
-use flocktime_flock::Route;
 use flocktime_flock::correction::State;
+use flocktime_flock::{Host, Route};
 
 use crate::clocks::START_NS;
 use crate::computer::{Computer, Process, place_of};
@@ -77,22 +77,14 @@ impl Observer {
     pub(crate) fn expected_ns(&self, true_ns: i64, condition: Condition, process: &Process) -> Option<i64> {
         let max_drift_ns = process.machine.settings().tuning.max_drift_ns as i64;
         let counts = condition == Condition::Honest
-            && process.machine.state() == State::Synchronised
+            && process.is_synchronised()
             && process.joined_ns.is_some_and(|joined_ns| true_ns >= joined_ns.saturating_add(max_drift_ns));
         self.reference.filter(|_| counts).map(|flock| flock.time_at(true_ns))
     }
 
-    /// Notes what a call of a machine at this H has changed. `before_ns` is what the member showed before the call, and `joined` whether
-    /// it had been synchronised.
-    pub(crate) fn machine_called(
-        &mut self,
-        true_ns: i64,
-        condition: Condition,
-        process: &mut Process,
-        h_ns: u64,
-        before_ns: i64,
-        joined: bool,
-    ) {
+    /// Notes what a call of a machine has changed. `before_ns` is what the member showed before the call.
+    pub(crate) fn machine_called(&mut self, true_ns: i64, condition: Condition, process: &mut Process, before_ns: i64) {
+        let (h_ns, joined) = (process.environment.raw_ns(), process.joined_ns.is_some());
         let after_ns = process.shown_at(h_ns);
         let went_back = process.called.is_some_and(|(called_ns, time_ns)| h_ns >= called_ns && before_ns < time_ns);
         let faulty = condition == Condition::Faulty;
@@ -101,7 +93,7 @@ impl Observer {
         }
         self.totals.jumps_joined += u64::from(joined && after_ns != before_ns && !faulty);
         process.called = Some((h_ns, after_ns));
-        if process.joined_ns.is_none() && process.machine.guidance().in_force {
+        if !joined && process.machine.guidance().in_force {
             process.joined_ns = Some(true_ns);
             if condition == Condition::Honest {
                 self.joins_s.extend(process.joined_s());
@@ -159,7 +151,7 @@ impl Observer {
             clocks.timestamps.extend(next_us.filter(|_| expected_ns.is_some()));
             clocks.all_timestamps.extend(next_us);
         }
-        let tally = process.environment.take_tally();
+        let tally = process.environment.tally.take();
         self.totals.timestamps_backward += tally.backward;
         self.totals.timestamps_failed += tally.failed;
         if condition == Condition::Honest {

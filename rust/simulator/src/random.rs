@@ -65,14 +65,12 @@ impl Stream {
     }
 
     pub(crate) fn exponential(&mut self, mean: f64) -> f64 {
-        let x: f64 = Exp1.sample(&mut self.0);
-        x * mean
+        self.draw(&Exp1) * mean
     }
 
     /// Normal with mean 0.
     pub(crate) fn normal(&mut self, sd: f64) -> f64 {
-        let x: f64 = StandardNormal.sample(&mut self.0);
-        x * sd
+        self.draw(&StandardNormal) * sd
     }
 
     pub(crate) fn draw(&mut self, distribution: &impl Distribution<f64>) -> f64 {

@@ -2,7 +2,9 @@
 
 mod limits;
 
+use flocktime_flock::Settings;
 use flocktime_flock::correction::Tuning;
+use flocktime_flock::keyring::Keyring;
 use serde::Deserialize;
 
 use crate::network::Delay;
@@ -96,12 +98,12 @@ pub(crate) struct NetworkFaults {
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub(crate) struct Gossip {
-    pub(crate) fanout: u32,
-    pub(crate) view: u32,
+    fanout: u32,
+    view: u32,
     /// The drift limit of the clocks.
     pub(crate) max_drift_ms: f64,
-    pub(crate) signed: bool,
-    pub(crate) steer: bool,
+    signed: bool,
+    steer: bool,
     tuning: Tuning,
 }
 
@@ -112,8 +114,17 @@ impl Default for Gossip {
 }
 
 impl Gossip {
-    pub(crate) fn tuning(&self) -> Tuning {
-        Tuning { max_drift_ns: self.max_drift_ms * 1e6, ..self.tuning }
+    /// The settings of a member whose ids are zero.
+    pub(crate) fn settings(&self) -> Settings {
+        let signing = Keyring::new(&[(1, b"the simulated flock's secret key")]).expect("a valid key");
+        Settings {
+            keyring: if self.signed { signing } else { Keyring::default() },
+            fanout: self.fanout as usize,
+            view: self.view as usize,
+            steer: self.steer,
+            tuning: Tuning { max_drift_ns: self.max_drift_ms * 1e6, ..self.tuning },
+            ..Settings::new(0, 0, 0)
+        }
     }
 }
 

@@ -29,7 +29,7 @@ pub(crate) fn run(
     seed: u64,
     progress: &mut dyn FnMut(f64) -> bool,
 ) -> Result<Outcome, String> {
-    let (seeds, tuning) = (Seeds(seed), scenario.gossip.tuning());
+    let (seeds, tuning) = (Seeds(seed), scenario.gossip.settings().tuning);
     let offset =
         |place: u32| seeds.stream(Purpose::OsClock, [place.into(), 0, 0]).normal(scenario.clocks.offset_sd_ms * 1e6);
     let mut clocks: Vec<f64> = (0..scenario.nodes).map(offset).collect();

@@ -81,22 +81,19 @@ impl Change {
     }
 
     /// Changes a sealed packet and seals it again.
-    ///
-    /// # Errors
-    ///
-    /// If the packet is invalid before or after the change, which is a defect of the simulator.
-    pub(crate) fn packet(&self, bytes: &[u8], keyring: &Keyring) -> Result<Vec<u8>, packet::Refusal> {
-        let correct = packet::decode(bytes)?;
-        let mut bytes = packet::encode(&Packet {
+    pub(crate) fn packet(&self, bytes: &[u8], keyring: &Keyring) -> Vec<u8> {
+        let correct = packet::decode(bytes).expect("a machine has written it");
+        let changed = Packet {
             tx_l_ns: correct.tx_l_ns.saturating_add(self.offset_ns),
             y: (correct.y + self.rate).clamp(-MAX_Y, MAX_Y),
             timestamp: self.timestamp(correct.timestamp),
             state: if self.synchronised { State::Synchronised } else { correct.state },
             synchronised_once: correct.synchronised_once || self.synchronised,
             ..correct
-        })?;
+        };
+        let mut bytes = packet::encode(&changed).expect("each field was limited above");
         keyring.seal(&mut bytes);
-        Ok(bytes.to_vec())
+        bytes.to_vec()
     }
 }
 

@@ -1,7 +1,6 @@
 //! Faults of members, and their replacement.
 
 use super::Engine;
-use crate::clocks::OsClock;
 use crate::outcome::Condition;
 use crate::queue::Event;
 use crate::random::Purpose;
@@ -17,10 +16,7 @@ impl Engine<'_> {
         for at in fault.members.members(scenario.nodes) {
             let computer = &mut self.computers[at as usize];
             match &fault.kind {
-                Kind::OsSet { offset_s } => {
-                    let h_ns = computer.oscillator.at(now_ns);
-                    computer.os_clock = OsClock::set(now_ns, h_ns, ns(*offset_s));
-                }
+                Kind::OsSet { offset_s } => computer.set_os_clock(now_ns, ns(*offset_s)),
                 Kind::Rate { ppm } => computer.oscillator.set_added_rate(now_ns, *ppm),
                 Kind::Pause => computer.paused_until_ns = fault.to_s.map_or(i64::MAX, ns),
                 Kind::Restart => computer.process = None,
@@ -73,10 +69,7 @@ impl Engine<'_> {
             match fault.kind {
                 Kind::Restart => self.boot(at, false),
                 Kind::Rate { .. } => computer.oscillator.set_added_rate(now_ns, 0.0),
-                Kind::OsSet { .. } => {
-                    let h_ns = computer.oscillator.at(now_ns);
-                    computer.os_clock = OsClock::set(now_ns, h_ns, 0);
-                }
+                Kind::OsSet { .. } => computer.set_os_clock(now_ns, 0),
                 _ => computer.wrong_times = computer.wrong_times.filter(|&fault| fault != number),
             }
         }

@@ -4,7 +4,6 @@ use std::net::SocketAddr;
 
 use flocktime_core::{ClockError, Timestamp};
 use flocktime_flock::Host;
-use flocktime_flock::correction::State;
 use twox_hash::XxHash3_64;
 
 use super::Engine;
@@ -22,7 +21,7 @@ impl Engine<'_> {
     pub(super) fn send_datagrams(&mut self, at: u32, datagrams: Vec<(SocketAddr, Vec<u8>)>) {
         for (to, mut bytes) in datagrams {
             if let Some(change) = self.change(at, place_of(to)) {
-                bytes = change.packet(&bytes, &self.keyring).expect("a valid packet");
+                bytes = change.packet(&bytes, &self.settings.keyring);
             }
             let totals = &mut self.observer.totals;
             totals.datagrams += 1;
@@ -100,11 +99,12 @@ impl Engine<'_> {
         }
     }
 
-    pub(super) fn schedule_talk(&mut self, at: u32, start: u32) {
+    pub(super) fn schedule_talk(&mut self, at: u32) {
         let rate = self.scenario.traffic.messages_per_s;
         if rate > 0.0 && self.scenario.nodes > 1 {
-            let pause_s = self.computers[at as usize].traffic.exponential(1.0 / rate);
-            self.queue.push(self.now_ns + ns(pause_s).max(1), Event::Talk(at, start));
+            let computer = &mut self.computers[at as usize];
+            let pause_s = computer.traffic.exponential(1.0 / rate);
+            self.queue.push(self.now_ns + ns(pause_s).max(1), Event::Talk(at, computer.starts));
         }
     }
 
@@ -125,17 +125,18 @@ impl Engine<'_> {
                 self.send(at, self.computers[to as usize].address, Content::Timestamp(timestamp));
             }
         }
-        self.schedule_talk(at, start);
+        self.schedule_talk(at);
     }
 
-    /// Moves the clocks that a process reads to the present instant.
-    fn enter_now(&mut self, at: u32) {
+    /// Moves the clocks that a process reads to the present instant. Returns H.
+    pub(super) fn enter_now(&mut self, at: u32) -> u64 {
         let computer = &mut self.computers[at as usize];
         let readings = computer.read(self.now_ns);
         if let Some(process) = computer.process.as_deref() {
             let expected_ns = self.observer.expected_ns(self.now_ns, computer.condition, process);
             process.environment.set(readings, expected_ns);
         }
+        readings.0
     }
 
     /// The application receives a timestamp.
@@ -144,7 +145,7 @@ impl Engine<'_> {
         let [receiver, sender] = [at, from].map(|place| &self.computers[place as usize]);
         let Some(process) = receiver.process.as_deref() else { return };
         let refused = matches!(process.environment.update(remote, false), Err(ClockError::Drift { .. }));
-        if refused && receiver.condition == Condition::Honest && process.machine.state() == State::Synchronised {
+        if refused && receiver.condition == Condition::Honest && process.is_synchronised() {
             let totals = &mut self.observer.totals;
             let sender_joined = sender.process.as_deref().is_some_and(|process| process.joined_ns.is_some());
             *match sender.condition {
