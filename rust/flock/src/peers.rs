@@ -4,8 +4,7 @@ mod round;
 
 use std::collections::HashMap;
 
-use crate::correction::Estimate;
-
+use crate::correction::{PeerFilter, Sample};
 use crate::packet::Packet;
 use crate::partners::Partners;
 use crate::peer::{Peer, Process, Route, SentNonces};
@@ -54,7 +53,7 @@ impl Peers {
     }
 
     /// The oscillator of the process that has sent this packet, by the best measurement on any route to it.
-    pub(crate) fn oscillator_of(&self, packet: &Packet, at_ns: u64) -> Option<Estimate> {
+    pub(crate) fn oscillator_of(&self, packet: &Packet, at_ns: u64) -> Option<Sample> {
         let estimates = self.list.iter().filter_map(|peer| peer.sender_of(packet)?.filter.estimate(at_ns));
         estimates.min_by(|one, other| one.error_ns.total_cmp(&other.error_ns))
     }
@@ -118,7 +117,7 @@ impl Peers {
         for peer in &mut self.list {
             peer.nonces = SentNonces::default();
             if let Some(process) = &mut peer.process {
-                process.filter = crate::correction::PeerFilter::default();
+                process.filter = PeerFilter::default();
             }
         }
         self.header_nonces.clear();

@@ -36,10 +36,10 @@ pub struct Exchange {
     pub t3: u64,
 }
 
-/// The offset between two oscillators, as measured by one exchange.
+/// The offset between two oscillators, as measured by one exchange or extrapolated from it.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Sample {
-    /// The middle of the exchange by this member's oscillator, nanoseconds.
+    /// The moment by this member's oscillator, nanoseconds. For an exchange, that is its middle.
     pub at_ns: u64,
     /// The peer's oscillator minus this member's at that moment, nanoseconds.
     pub offset_ns: i64,
@@ -79,14 +79,6 @@ pub struct Rate {
     pub error: f64,
 }
 
-/// The peer's oscillator minus this member's at one instant, and the largest error of that offset, nanoseconds.
-#[derive(Clone, Copy, Debug, PartialEq)]
-#[allow(missing_docs, reason = "named above")]
-pub struct Estimate {
-    pub offset_ns: i64,
-    pub error_ns: f64,
-}
-
 /// The samples of one peer, at most sixteen.
 #[derive(Clone, Debug, Default)]
 pub struct PeerFilter {
@@ -117,13 +109,13 @@ impl PeerFilter {
     }
 
     /// The offset of the peer's oscillator at `now_ns` of this member's. `None` before the first sample.
-    pub fn estimate(&self, now_ns: u64) -> Option<Estimate> {
+    pub fn estimate(&self, now_ns: u64) -> Option<Sample> {
         let drift = self.rate.map_or(UNKNOWN_RATE, |rate| WANDER + 2.0 * rate.error);
         let aged_error = |sample: &Sample| sample.error_ns + drift * now_ns.abs_diff(sample.at_ns) as f64;
         let chosen = self.best.iter().rev().min_by(|one, other| aged_error(one).total_cmp(&aged_error(other)))?;
         let since_ns = now_ns.wrapping_sub(chosen.at_ns) as i64 as f64;
         let moved_ns = self.rate.map_or(0.0, |rate| rate.value * since_ns) as i64;
-        Some(Estimate { offset_ns: chosen.offset_ns.wrapping_add(moved_ns), error_ns: aged_error(chosen) })
+        Some(Sample { at_ns: now_ns, offset_ns: chosen.offset_ns.wrapping_add(moved_ns), error_ns: aged_error(chosen) })
     }
 
     /// The rate, once its error is small enough.

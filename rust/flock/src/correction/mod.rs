@@ -1,6 +1,6 @@
 //! How a member agrees on time with a few peers: pure functions.
 //!
-//! Two packets form an [`Exchange`] of oscillator readings. A [`PeerFilter`] for each peer turns exchanges into an [`Estimate`]
+//! Two packets form an [`Exchange`] of oscillator readings. A [`PeerFilter`] for each peer turns exchanges into an estimate
 //! of the offset and a [`Rate`]. Each peer that may vote becomes a [`Vote`]. Once a round, [`step`] calculates how this member
 //! corrects its disciplined clock, and [`StateRule`] derives the member's [`State`] from all rounds so far. [`utc_step`] adds the
 //! slow slew towards UTC, and [`OsClocks`] finds members whose OS clock is wrong.
@@ -17,7 +17,7 @@ mod step;
 mod tuning;
 mod utc;
 
-pub use filter::{Estimate, Exchange, PeerFilter, Rate, Sample};
+pub use filter::{Exchange, PeerFilter, Rate, Sample};
 pub use os_clocks::OsClocks;
 pub use state::{State, StateRule};
 pub use step::{OwnClock, Step, Vote, step};

@@ -36,7 +36,7 @@ pub struct OwnClock {
 }
 
 /// The result of a round. Offsets are relative to this member's disciplined clock.
-#[derive(Clone, Debug, PartialEq)]
+#[derive(Clone, Debug, Default, PartialEq)]
 pub struct Step {
     /// The median of all votes and this member, nanoseconds.
     pub median_ns: f64,
@@ -83,16 +83,13 @@ pub fn step(votes: &[Vote], own: &OwnClock, tuning: &Tuning) -> Step {
     let mut outcome = Step {
         median_ns: gate.centre,
         gate_ns: gate.width,
-        offset_ns: 0.0,
-        jump_ns: 0.0,
-        slew: 0.0,
         rate: if undecided { own.rate } else { rate },
         quorum: votes.len() >= QUORUM && majority,
         majority: majority && near >= QUORUM,
         rated: votes.iter().filter(|vote| vote.rate.is_some()).count(),
         undecided,
         outside: votes.iter().map(|vote| !gate.admits(vote.offset_ns)).collect(),
-        error_ns: 0.0,
+        ..Step::default()
     };
     if !undecided {
         outcome.offset_ns = gate.mean(&offsets);
