@@ -30,7 +30,6 @@ const BATCH: usize = 64;
 pub(super) struct Driver {
     shared: Arc<Shared>,
     socket: Option<Socket>,
-    buffer: [u8; MAX_SIZE + 1],
     round: Duration,
     page: Option<PagePublisher>,
     /// The number of the latest round. Between rounds, the state does not change.
@@ -48,8 +47,7 @@ impl Driver {
         round: Duration,
         page: Option<PagePublisher>,
     ) -> Self {
-        let buffer = [0; MAX_SIZE + 1];
-        Self { shared, socket, buffer, round, page, rounds: 0, refreshed: None, waited_at_ns: None }
+        Self { shared, socket, round, page, rounds: 0, refreshed: None, waited_at_ns: None }
     }
 
     /// Runs until the member is stopped. A panic ends it as well, and is recorded.
@@ -174,11 +172,12 @@ impl Driver {
 
     fn receive(&mut self) -> Result<(), Status> {
         let shared = &self.shared;
+        let mut buffer = [0; MAX_SIZE + 1];
         for _ in 0..BATCH {
             let socket = self.socket.as_mut();
-            let Some(arrival) = socket.and_then(|socket| socket.receive(&shared.io, &mut self.buffer)) else { break };
+            let Some(arrival) = socket.and_then(|socket| socket.receive(&shared.io, &mut buffer)) else { break };
             let (received_ns, kernel_stamped) = arrival_ns(shared.base.as_ref(), arrival.kernel_ns);
-            let (socket, datagram) = (self.socket.as_ref(), &self.buffer[..arrival.length]);
+            let (socket, datagram) = (self.socket.as_ref(), &buffer[..arrival.length]);
             let mut core = shared.core()?;
             // Counted under the lock, so that a report contains matching counts of the machine and of the socket.
             add(&shared.io.datagrams_received, 1);

@@ -148,9 +148,11 @@ impl HostPage {
             renewals: self.renewals.done.load(Ordering::Relaxed),
             failures: self.renewals.failed.load(Ordering::Acquire),
             errno: self.renewals.errno.load(Ordering::Relaxed),
-            following: match slot.following(raw_ns) {
-                Following::NoMember | Following::Detached if self.steering.follows_page_time() => Following::PageTime,
-                following => following,
+            following: match slot.record.map(|record| record.following(raw_ns)) {
+                None | Some(Following::Detached) if self.steering.follows_page_time() => Following::PageTime,
+                None if slot.damaged => Following::Detached,
+                None => Following::NoMember,
+                Some(following) => following,
             },
             guidance_age_ns: followed.map(|record| raw_ns.saturating_sub(record.steered_ns)),
             error_ns: followed.and_then(|record| record.guidance.bound_at(raw_ns)).map(|bound| bound.error_ns),

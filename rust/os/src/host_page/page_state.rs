@@ -11,10 +11,9 @@ use super::live::Mapping;
 use super::page_time::{Judgement, STEP_US};
 
 /// What a clock does when a timestamp lies beyond the lease.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum OnExpiry {
     /// Waits until a lease renewer has renewed it.
-    #[default]
     Block,
     /// Renews it on the caller's thread.
     Extend,

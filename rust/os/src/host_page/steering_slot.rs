@@ -128,16 +128,6 @@ pub(super) struct SlotContent {
     pub(super) damaged: bool,
 }
 
-impl SlotContent {
-    pub(super) fn following(&self, now_ns: u64) -> Following {
-        match self.record {
-            Some(record) => record.following(now_ns),
-            None if self.damaged => Following::Detached,
-            None => Following::NoMember,
-        }
-    }
-}
-
 /// Two steering records in shared memory. Any thread of any process may read at any time without waiting.
 #[derive(Debug)]
 #[repr(C, align(128))]
