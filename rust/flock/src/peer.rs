@@ -19,12 +19,8 @@ pub enum Route {
     Receiver(String),
     /// By headers of messages that come in. Several senders may claim the same origin, so the nonce that the sender was offered
     /// first identifies it.
-    Sender {
-        /// The origin that it claims.
-        origin: u64,
-        /// The nonce.
-        nonce: u64,
-    },
+    #[allow(missing_docs, reason = "named above")]
+    Sender { origin: u64, nonce: u64 },
 }
 
 impl fmt::Display for Route {

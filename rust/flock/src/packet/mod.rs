@@ -133,26 +133,18 @@ fn check(packet: &Packet) -> Result<(), Refusal> {
 
 /// Why bytes or text are not accepted as a packet.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+#[allow(missing_docs, reason = "each variant names its fields")]
 pub enum Refusal {
     /// The length is not that of a packet of its minor version.
     Length,
     /// It does not begin like a packet.
     Magic,
     /// It has another major version.
-    Version {
-        /// The major version.
-        major: u8,
-    },
-    /// A field, or the text form, has an invalid value.
-    Malformed {
-        /// The name of the field in `docs/wire-format.md`, or `text`.
-        field: &'static str,
-    },
+    Version { major: u8 },
+    /// A field has an invalid value. Its name is that in `docs/wire-format.md`, or `text` for the text form.
+    Malformed { field: &'static str },
     /// It is signed with a key that this member does not have.
-    UnknownKey {
-        /// The id of the key.
-        id: u16,
-    },
+    UnknownKey { id: u16 },
     /// It is not signed, but this member has keys.
     Unauthenticated,
     /// Its tag is wrong.
