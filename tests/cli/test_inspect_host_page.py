@@ -108,6 +108,14 @@ def test_every_bit_of_the_durable_blocks_is_checked() -> None:
         as_text(shown)
 
 
+@pytest.mark.parametrize("size", [4096, 12_288, 20_480])
+def test_a_later_version_is_not_damaged(size: int) -> None:
+    """Its only problem is its version, whatever follows its header. Nothing advises to remove it."""
+    shown = _shown(None, content=pages.header(major=2).ljust(size, b"x"))
+    assert shown["problems"] == ["the page has version 2.0; this program reads version 1"]
+    assert "version 2.0" in as_text(shown)
+
+
 def test_damage_in_memory(rng: Random) -> None:
     """A damaged clock or flock record is reported. Clocks use the other flock record, or the OS clock."""
     whole = pages.memory(pages.words(), pages.words(ahead_ns=7))

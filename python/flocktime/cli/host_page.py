@@ -121,7 +121,7 @@ def describe(
         if not is_valid:
             problems.append("the header is damaged, so the other fields may be wrong")
         elif major != VERSION:
-            problems.append(f"the page has version {major}.{minor}; this program reads version {VERSION}")
+            problems[:] = [f"the page has version {major}.{minor}; this program reads version {VERSION}"]
         elif found_inode != inode:
             problems.append(f"the file is a copy (inode {inode} instead of {found_inode}); Clock.open refuses it")
         page["header"] = {
@@ -134,6 +134,8 @@ def describe(
             "created_us": created_us,
             "born_ns": born_ns,
         }
+        if is_valid and major != VERSION:  # its size and its other blocks are not ours to judge
+            return page
     page["records"] = [_record(block, page_id, node) for block in records if len(block) == BLOCK]
     valid = [record["sequence"] for record in page["records"] if record["valid"]]
     for number, record in enumerate(page["records"]):

@@ -21,7 +21,7 @@ pub(super) const FORMER_LIVE_AT: u64 = SIZE;
 pub(super) const FORMER_SIZE: u64 = 16384;
 
 const DIGEST: usize = 32;
-pub(super) const PAGE_MAGIC: &[u8; 16] = b"flocktime page\r\n";
+const PAGE_MAGIC: &[u8; 16] = b"flocktime page\r\n";
 const RECORD_MAGIC: &[u8; 16] = b"flocktime lease\n";
 const MAJOR: u16 = 1;
 const MINOR: u16 = 1;

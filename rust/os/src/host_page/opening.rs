@@ -12,7 +12,7 @@ use std::time::{Duration, Instant, SystemTime};
 use flocktime_core::fork;
 use portable_atomic::AtomicU128;
 
-use super::block::{BLOCK, FORMER_SIZE, FileIdentity, HEADER_AT, Header, MemoryId, PAGE_MAGIC, Record, SIZE};
+use super::block::{BLOCK, FORMER_SIZE, FileIdentity, HEADER_AT, Header, MemoryId, Record, SIZE};
 use super::disk::{Disk, PageFile, read_ledger};
 use super::fault::Fault;
 use super::lease::{Renewals, units};
@@ -261,16 +261,14 @@ fn read_header(file: &File) -> Result<Header, Fault> {
     if !metadata.is_file() {
         return Err(Fault::Foreign);
     }
-    if metadata.len() != SIZE && metadata.len() != FORMER_SIZE {
-        // A page that was truncated is not a foreign file: the remedies differ.
-        let mut magic = [0; PAGE_MAGIC.len()];
-        let was_page = file.read_exact_at(&mut magic, HEADER_AT).is_ok() && magic == *PAGE_MAGIC;
-        let is_page = metadata.len() == 0 || was_page;
-        return Err(if is_page { Fault::Size { found: metadata.len() } } else { Fault::Foreign });
-    }
-    let mut block = [0; BLOCK];
-    file.read_exact_at(&mut block, HEADER_AT).map_err(Fault::os("reading"))?;
-    let header = Header::from_block(&block)?;
+    let (size, mut block) = (metadata.len(), [0; BLOCK]);
+    file.read_exact_at(&mut block[..size.min(BLOCK as u64) as usize], HEADER_AT).map_err(Fault::os("reading"))?;
+    let header = match Header::from_block(&block) {
+        // Neither is a page that was truncated, and the remedies differ. A later version may have any size.
+        Err(fault @ (Fault::Foreign | Fault::Version { .. })) if size > 0 => return Err(fault),
+        _ if size != SIZE && size != FORMER_SIZE => return Err(Fault::Size { found: size }),
+        header => header?,
+    };
     let identity = FileIdentity::of(file).map_err(Fault::os("reading its metadata"))?;
     if identity == header.file { Ok(header) } else { Err(Fault::Copied) }
 }

@@ -161,7 +161,7 @@ fn flipped_bits_in_memory_are_never_silent() {
     }
 }
 
-/// The page of a later version is refused as such, and not as damaged.
+/// The page of a later version is refused as such, whatever its size is, and not as damaged.
 #[test]
 fn later_versions_are_recognised() {
     let host = Host::new(NOW_US);
@@ -172,7 +172,10 @@ fn later_versions_are_recognised() {
     let digest = Sha256::digest(&header[..4064]);
     header[4064..].copy_from_slice(&digest);
     host.overwrite(&header);
-    assert!(matches!(host.fault(), Fault::Version { found: 9 }));
+    for size in [12_288, 4096, 20_480] {
+        fs::File::options().write(true).open(host.path()).and_then(|file| file.set_len(size)).expect("the page");
+        assert!(matches!(host.fault(), Fault::Version { found: 9 }), "{size} bytes");
+    }
 }
 
 /// If both records are damaged, it is not known which timestamps were issued, and the page is refused.
