@@ -17,7 +17,7 @@ from flocktime import Clock, Timestamp
 from flocktime.cli import replay as command
 from flocktime.cli.main import main
 from flocktime.replay import replay
-from tests.replay.test_trace_formats import START, otlp
+from tests.replay.test_trace_formats import START, TRACE, otlp
 from tests.support import environment
 
 if TYPE_CHECKING:
@@ -226,13 +226,18 @@ def test_an_output_that_cannot_be_written(good: Path, tmp_path: Path, capsys: py
 
 
 def test_too_many_processes_in_a_long_file(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The reader of long files refuses them in the same words as the usual one."""
+    """The reader of long files refuses them in the same words as the usual one. The limit is for each recording."""
     path = tmp_path / "many.jsonl"
     calls = [(f"service {at}", f"{at:016x}", "", "SERVER", "GET", START, 5, None) for at in range(1, 4098)]
     path.write_text("".join(json.dumps(otlp([call])) + "\n" for call in calls))
     assert path.stat().st_size >= command._LONG
     assert run(path) == 2
     assert capsys.readouterr().err == "flocktime replay: more than 4096 processes\n"
+    halves = [tmp_path / "first.jsonl", tmp_path / "second.jsonl"]
+    lines = path.read_text().splitlines(keepends=True)
+    halves[0].write_text("".join(lines[:2048]))
+    halves[1].write_text("".join(lines[2048:]).replace(TRACE, TRACE[::-1]))
+    assert run(*halves) == command.NOTHING_COMPARED
 
 
 def test_limits_can_be_raised(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -167,7 +167,9 @@ def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> 
             try:
                 summaries = summarise(options.files, on_read)
             except LogError as error:
-                return [([str(path) for path in options.files], error)]
+                if len(options.files) > 1:  # they may be several recordings, each within the limit
+                    raise Unsuited from error
+                return [([str(options.files[0])], error)]
             is_long = sum(summary.events for _, summary in summaries) > most.max_events
             if is_long or not options.json:  # JSON has timestamps, as far as there are limits
                 return [*summaries]
