@@ -49,3 +49,14 @@ def test_a_flock_without_utc() -> None:
         together(members)
         for member in members:
             assert member.clock.interval().status == "unknown"
+
+
+def test_a_flock_without_utc_has_the_bound_of_its_source() -> None:
+    """Without an anchor, a synchronised member's clock still has the error bound that its own source states."""
+    with ExitStack() as stack:
+        sources = [SkewedSource() for _ in range(4)]
+        members = [stack.enter_context(Flock("127.0.0.1:0", source=s, round=ROUND_S, anchor=False)) for s in sources]
+        introduce(members)
+        together(members)
+        sources[0].set_error_bound(0.25)
+        assert interval_with_true_time(members[0].clock).bound_source == "source"
