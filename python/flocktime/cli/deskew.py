@@ -111,7 +111,6 @@ def _on_disk(path: Path) -> Iterator[Path]:
 def _write(
     correction: Correction, paths: list[Path], options: argparse.Namespace, on_read: Callable[[int], object]
 ) -> None:
-
     output: Path | None = options.output
     if options.trace is not None:
         found = OneTrace(options.trace)

@@ -53,7 +53,6 @@ pub(crate) struct PyFlockMember {
 type Change = (u64, &'static str, Vec<(String, u64, Option<f64>, Option<f64>)>);
 
 #[pymethods]
-#[allow(clippy::needless_pass_by_value, reason = "extracted for each call")]
 impl PyFlockMember {
     #[new]
     #[pyo3(signature = (*, listen, keys, origin, steer, max_drift_us, refuse, anchor, fanout, round_s, resolve_s, source, page = None))]

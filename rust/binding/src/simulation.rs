@@ -7,7 +7,6 @@ use pyo3::prelude::*;
 /// Simulates one scenario in JSON with the interpreter released, for ``flocktime.simulation.simulate``. Returns the outcome as JSON.
 #[pyfunction]
 #[pyo3(signature = (scenario, seed, progress = None))]
-#[allow(clippy::needless_pass_by_value, reason = "held while the interpreter is released")]
 pub(crate) fn simulate(py: Python<'_>, scenario: &str, seed: u64, progress: Option<Py<PyAny>>) -> PyResult<String> {
     let scenario = Scenario::from_json(scenario).map_err(PyValueError::new_err)?;
     let mut raised = None;

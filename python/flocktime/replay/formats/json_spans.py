@@ -32,7 +32,7 @@ _SIGNALS: Final = frozenset(
 #: Objects that describe the spans beside them, and have none.
 WITHOUT_SPANS: Final = _SIGNALS | {"resource", "processes", "scope", "attributes"}
 _OF_OTLP: Final = frozenset(("resourceSpans", "resource_spans", "scopeSpans", "scope_spans", "batches"))
-_OF_ELASTICSEARCH: Final = frozenset(("hits", "index", "create"))  # the last two stand before each row
+_OF_ELASTICSEARCH: Final = frozenset(("hits", "index", "create"))  # "index" and "create" stand before each row
 #: Members of documents that may hold no span without being odd.
 _HOLDERS: Final = _SIGNALS | _OF_OTLP | _OF_ELASTICSEARCH | {"spans", "data"}
 _FORMATS: Final = {"id": "Zipkin v2", "spanID": "Jaeger"}
