@@ -137,15 +137,7 @@ def describe(
         if is_valid and major != VERSION:  # its size and its other blocks are not ours to judge
             return page
     page["records"] = [_record(block, page_id, node) for block in records if len(block) == BLOCK]
-    valid = [record["sequence"] for record in page["records"] if record["valid"]]
-    for number, record in enumerate(page["records"]):
-        record["current"] = record["valid"] and record["sequence"] == max(valid)
-        if not record["valid"]:
-            problems.append(f"lease record {number} is damaged")
-    if len(page["records"]) == 2 and not valid:
-        problems.append("no lease record is left. To start as a new node, stop all processes and remove the file")
-    if valid:
-        current = next(record for record in page["records"] if record["current"])
+    if current := _current(page["records"], problems):
         path = f"/dev/shm/flocktime-{current['memory']}"
         if size == FORMER_SIZE:  # its memory begins with the boot, and means nothing after it
             words = (content[at : at + 8] for at in (SIZE, SIZE + 8))
@@ -158,6 +150,18 @@ def describe(
         os_offset_us = (page["memory"]["flock"] or {}).get("os_offset_us") or 0
         page["ahead_us"] = Timestamp.from_str(reached).physical_us - (now.wall_us - os_offset_us)
     return page
+
+
+def _current(records: list[dict[str, Any]], problems: list[str]) -> dict[str, Any] | None:
+    """Mark the latest valid lease record and return it. The others may add problems."""
+    valid = [record["sequence"] for record in records if record["valid"]]
+    for number, record in enumerate(records):
+        record["current"] = record["valid"] and record["sequence"] == max(valid)
+        if not record["valid"]:
+            problems.append(f"lease record {number} is damaged")
+    if len(records) == 2 and not valid:
+        problems.append("no lease record is left. To start as a new node, stop all processes and remove the file")
+    return next((record for record in records if record["current"]), None)
 
 
 def _has_valid_digest(block: bytes) -> bool:
