@@ -1,9 +1,9 @@
-"""How the costs of stream windows and causal order grow with the job.
+"""How the costs of stream windows, causal order and replay grow with the job.
 
 Each figure compares a large job with a small one. Both run in turn, and the ratio is the median of those within one turn, of
 processor time. Memory is that of Python's objects.
 
-Takes 2 min.
+Takes 3 min.
 """
 
 from __future__ import annotations
@@ -11,15 +11,18 @@ from __future__ import annotations
 import asyncio
 import sys
 import tracemalloc
+from contextlib import suppress
 from statistics import median
 from time import process_time
 from typing import TYPE_CHECKING, Any
 
 from benches.common.command import run
 from benches.common.figures import Table
+from benches.python.odd_logs import ODD_LOGS
 
 import flocktime.stream as fs
 from flocktime.order import CausalBuffer, Progress, VersionVector
+from flocktime.replay import LogError, read_log, replay
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -78,6 +81,15 @@ def of_advance(waiting: int) -> float:
     return asyncio.run(measure())
 
 
+def of_log(text: str) -> float:
+    """The seconds for each character of a log that is judged or refused."""
+    lines = text.splitlines(keepends=True)
+    start = process_time()
+    with suppress(LogError):
+        replay(read_log(lines))
+    return (process_time() - start) / len(text)
+
+
 def bytes_of_open(window: Sliding | Tumbling, keys: int, max_open: int = 10_000) -> float:
     """The memory for each aggregate that ``max_open`` allows, if there are more and all of them have early results."""
     run = LIVE.window(window, by="key", early=fs.Every(60)).agg(n=fs.count()).start(max_open=max_open)
@@ -130,6 +142,9 @@ def growth(*, turns: int = TURNS) -> Table:
             times[what].append((cost(few), cost(many)))
     for what, (_, few, many, most) in COSTS.items():
         table.add(f"{what.format(many)}; relative to {few:,}", median(two / one for one, two in times[what]), most=most)
+    logs = [(log(1_000), log(8_000)) for log in ODD_LOGS.values()]
+    worst = max(median(of_log(long) / of_log(short) for _ in range(turns)) for short, long in logs)
+    table.add("a character of an odd log, the worst of all kinds; 8 times the size relative to 1", worst, most=3)
     memory = bytes_of_open(fs.Sliding(3_600, every=1), keys=100) / bytes_of_open(fs.Tumbling(1), keys=20_000)
     table.add("memory that max_open allows, 3,600 windows a record; relative to 1", memory, most=2)
     return table

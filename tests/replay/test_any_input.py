@@ -1,16 +1,15 @@
-"""Whatever a file contains, it is judged or refused with a reason, in time and memory that do not explode."""
+"""Whatever a file contains, it is judged or refused with a reason, in memory that does not explode."""
 
 from __future__ import annotations
 
 import json
 import tracemalloc
-from collections.abc import Callable, Iterator
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from time import process_time
 from typing import Any
 
 import pytest
+from benches.python.odd_logs import ODD_LOGS
 from hypothesis import given
 from hypothesis import strategies as st
 
@@ -71,53 +70,10 @@ def test_any_json_is_judged_or_refused(values: list[Any], layout: str) -> None:
     judged(text.encode())
 
 
-def spans(rows: Iterator[dict[str, Any]]) -> str:
-    return "\n".join(json.dumps({"traceId": "1"} | row) for row in rows)
-
-
-#: Each grows with a number, and provokes a search over all that was read before.
-HOSTILE: dict[str, Callable[[int], str]] = {
-    "clients that share an id with children": lambda size: spans(
-        {
-            "id": "1" if at % 2 else f"{at + 2:x}",
-            "parentId": "9" if at % 2 else "1",
-            "kind": "CLIENT",
-            "timestamp": at + 1,
-        }
-        for at in range(size)
-    ),
-    "a chain of spans without a start": lambda size: spans(
-        {"id": f"{at + 2:x}", "parentId": f"{at + 1:x}", "timestamp": at % 2} for at in range(size)
-    ),
-    "damaged lines between spans": lambda size: '{"traceId":"1","id":"2","timestamp":5}\n{"traceId": "\n' * size,
-    "damaged lines behind a string without an end": lambda size: '[{"a": "x\n' + "{x},\n" * size * 5,
-    "values in one line": lambda size: '{"a": 1}\n' + '"a",' * size * 2,
-    "documents without an end": lambda size: '{"x":[\n' * (size // 40) + "1," * size * 50,
-    "braces in one line": lambda size: 'a {"a":1} x\nb ' + '{"' * size * 20,
-    "brackets": lambda size: "[" * size * 50,
-    "a string without an end": lambda size: '[{"a": "' + "x" * size * 50,
-    "blanks in one line": lambda size: 'a {"a":1} x\n' + ("a" + " " * size * 20 + "{") * 2,
-    "blank lines after JSON": lambda size: 'a {"a":1}\nb {"c": "' + "x" * size * 5 + '"}' + "\n" * size * 5,
-    "a message of many lines": lambda size: 'a {"a":1}\n' + 'b {"c": 1}\n' * size,
-    "digits": lambda size: 'a {"a":1}\n' + "1" * size * 20,
-}
-
-
-@pytest.mark.parametrize("name", HOSTILE)
-def test_the_time_grows_with_the_size(name: str) -> None:
-    """Eight times the input takes about eight times as long; a search in a loop would take 64 times as long.
-
-    On a busy machine, one measurement in three is enough.
-    """
-
-    def seconds(size: int) -> float:
-        content = HOSTILE[name](size).encode()
-        start = process_time()
-        judged(content)
-        return process_time() - start
-
-    short = min(seconds(1_000) for _ in range(3))
-    assert any(seconds(8_000) < 24 * short + 0.1 for _ in range(3))
+@pytest.mark.parametrize("name", ODD_LOGS)
+def test_odd_logs_are_judged_or_refused(name: str) -> None:
+    """The same holds for long repetitions. ``python -m benches growth`` checks that their time grows with their size."""
+    judged(ODD_LOGS[name](8_000).encode())
 
 
 @pytest.mark.parametrize(
