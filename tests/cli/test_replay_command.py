@@ -240,6 +240,16 @@ def test_too_many_processes_in_a_long_file(tmp_path: Path, capsys: pytest.Captur
     assert run(*halves) == command.NOTHING_COMPARED
 
 
+def test_a_corrected_file_says_so_first(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """Before it names the wrong clock, the report says that it is about the times before the correction."""
+    corrected = tmp_path / "corrected.json"
+    assert main(["deskew", str(command.SAMPLE), "--output", str(corrected)]) == 0
+    assert run(corrected) == 0
+    printed = capsys.readouterr().out
+    assert printed.count("before that correction") == 1
+    assert printed.index("before that correction") < printed.index("wrong clock")
+
+
 def test_limits_can_be_raised(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """A log above a limit is refused with the name of the option that raises the limit."""
     path = tmp_path / "log"

@@ -23,8 +23,9 @@ DESCRIPTION: Final = """\
 Judge recorded traces: how many effects do their wall clocks sort before their causes, and how many do timestamps of
 flocktime? Reads traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks (ShiViz, GoVector); the format is
 recognised by content. The causal order comes from the span parents or vector clocks. Files that hold parts of one
-recording are judged together. Exit code: 2 if a file cannot be read or is malformed (the others are judged nevertheless),
-else 1 if a timestamp contradicts causality, else 3 if no clocks could be compared in a recording, else 0."""
+recording are judged together. Damaged parts of traces are left out with a note. Exit code: 2 if a file cannot be used at
+all (the others are judged nevertheless), else 1 if a timestamp contradicts causality, else 3 if no clocks could be compared
+in a recording, else 0."""
 
 #: Traces of a shop, in which one clock is wrong.
 SAMPLE: Final = Path(__file__).with_name("sample.json")

@@ -19,6 +19,7 @@ from flocktime._common.former import add_keys
 from flocktime.replay import LogError, ReplayResult, Suspect
 from flocktime.replay.lines import Summary
 from flocktime.replay.recording import printable
+from flocktime.replay.spans import Note
 from flocktime.replay.suspects import milliseconds
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
@@ -48,6 +49,8 @@ def _lines(result: ReplayResult | Summary) -> Iterator[tuple[str, str]]:
     """The lines about a recording, each with its label. The wrong clock comes first."""
     found = _summary(result)
     has_times, inverted = found.diagnosis.has_times, found.inverted.total()
+    moved = [note for note in found.notes if note.endswith(Note.MOVED)]  # first, or the correction seems to have failed
+    yield from (("note", note) for note in moved)
     yield "wrong clock" if found.diagnosis.suspects else "clocks", str(found.diagnosis)
     largest = f", by up to {milliseconds(found.largest_us)}" if inverted and has_times else ""
     yield "by wall clock" if has_times else "by line", _inverted(inverted, found.judged) + largest
@@ -58,8 +61,7 @@ def _lines(result: ReplayResult | Summary) -> Iterator[tuple[str, str]]:
     else:
         yield "by timestamp", "not computed for long files, unless you give --output or --json"
     yield "recorded", f"{len(found.processes)} processes, {found.events} events, {found.messages} messages"
-    for note in found.notes:
-        yield "note", note
+    yield from (("note", note) for note in found.notes if note not in moved)
 
 
 def _summary(result: ReplayResult | Summary) -> Summary:

@@ -19,9 +19,9 @@ from flocktime.replay.recording import printable
 DESCRIPTION: Final = """\
 Show what slow calls cost: for each caller and service how long a call takes, how many run at once, the slowest of these,
 and how much less the caller would wait if no call took longer than the median. The last line names the service whose slow
-calls delay requests from outside most: those that answer no call in the traces. Reads traces as JSON (Zipkin v2, OTLP,
-Jaeger); all files are evaluated together. Exit code: 2 if a file cannot be read or is malformed (the others are evaluated
-nevertheless), else 3 if no calls were found, else 0."""
+calls cost most for requests from outside, such as those of users. Reads traces as JSON (Zipkin v2, OTLP, Jaeger); all
+files are evaluated together, and damaged parts are left out with a note. Exit code: 2 if a file cannot be used at all (the
+others are evaluated nevertheless), else 3 if no calls were found, else 0."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

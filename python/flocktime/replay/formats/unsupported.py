@@ -11,7 +11,9 @@ _READABLE: Final = (
     "only traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks such as 'host {\"host\": 1}' say what "
     "happened before what"
 )
-UNKNOWN: Final = f"unknown format: {_READABLE}. Describe another layout of vector clocks with a pattern"
+UNKNOWN: Final = (
+    f"unknown format: {_READABLE}. Describe another layout of vector clocks with a pattern (replay --pattern)"
+)
 LOG_LINE: Final = f"an ordinary log, not a trace: {_READABLE}"
 _COLLECTOR: Final = "let the OpenTelemetry collector write it with its file exporter, as JSON and without compression"
 OTHER_SPANS: Final = f"traces of another format than OTLP, Jaeger and Zipkin v2: {_COLLECTOR}"
