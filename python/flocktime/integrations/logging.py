@@ -30,7 +30,8 @@ from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
 from flocktime.events.waiting import Deadline, wait
 from flocktime.integrations._carriers import clock_and_flock
-from flocktime.integrations._records import Draft, stamp
+from flocktime.integrations._drafts import Draft
+from flocktime.integrations._records import stamp
 from flocktime.integrations.refusals import is_new
 
 if TYPE_CHECKING:
