@@ -144,7 +144,7 @@ def growth(*, turns: int = TURNS) -> Table:
         table.add(f"{what.format(many)}; relative to {few:,}", median(two / one for one, two in times[what]), most=most)
     logs = [(log(1_000), log(8_000)) for log in ODD_LOGS.values()]
     worst = max(median(of_log(long) / of_log(short) for _ in range(turns)) for short, long in logs)
-    table.add("a character of an odd log, the worst of all kinds; 8 times the size relative to 1", worst, most=3)
+    table.add("a character of the worst malformed log, 8 times as long; relative to 1", worst, most=3)
     memory = bytes_of_open(fs.Sliding(3_600, every=1), keys=100) / bytes_of_open(fs.Tumbling(1), keys=20_000)
     table.add("memory that max_open allows, 3,600 windows a record; relative to 1", memory, most=2)
     return table

@@ -32,6 +32,7 @@ ODD_LOGS: dict[str, Callable[[int], str]] = {
     "values in one line": lambda size: '{"a": 1}\n' + '"a",' * size * 2,
     "documents without an end": lambda size: '{"x":[\n' * (size // 40) + "1," * size * 50,
     "braces in one line": lambda size: 'a {"a":1} x\nb ' + '{"' * size * 20,
+    # From 400,000 characters on, each one takes about 2.5 times as long as in a shorter log. It grows no further.
     "brackets": lambda size: "[" * size * 400,
     "a string without an end": lambda size: '[{"a": "' + "x" * size * 50,
     "blanks in one line": lambda size: 'a {"a":1} x\n' + ("a" + " " * size * 20 + "{") * 2,

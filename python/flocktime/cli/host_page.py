@@ -134,7 +134,7 @@ def describe(
             "created_us": created_us,
             "born_ns": born_ns,
         }
-        if is_valid and major != VERSION:  # its size and its other blocks are not ours to judge
+        if is_valid and major != VERSION:  # another version may have another size and other blocks
             return page
     page["records"] = [_record(block, page_id, node) for block in records if len(block) == BLOCK]
     if current := _current(page["records"], problems):

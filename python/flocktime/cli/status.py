@@ -116,8 +116,9 @@ def ask(address: Address) -> tuple[dict[str, Any], FlockStatus]:
     except OSError as error:
         reason = error.strerror or str(error) or type(error).__name__
         kind = NoStatus if isinstance(error, socket.gaierror) or error.errno in _LOCAL else Unreachable
-        is_refused = isinstance(error, ConnectionRefusedError)
-        hint = ". No node with this --status address is running (--listen is another one)" if is_refused else ""
+        hint = ""
+        if isinstance(error, ConnectionRefusedError):
+            hint = ". No node with this --status address is running. Give that address, not the one of --listen"
         raise kind(f"{address} cannot be reached: {clean(reason)}{hint}") from None
     except http.client.HTTPException as error:
         reason = clean(str(error)[:80]) or type(error).__name__  # may contain whatever was received

@@ -23,7 +23,7 @@ TOGETHER: Final = 0.5
 ENOUGH: Final = 100
 
 _LEGEND: Final = """\
-Times are in ms. slowest: the average of the slowest of the calls at once.
+Times are in ms. slowest: the slowest of the calls that run at once, on average.
 expected: what slowest would be if these calls were independent.
 cost: how much less a request would wait if no call took longer than p50."""
 _REMARKS: Final = {

@@ -264,7 +264,7 @@ fn read_header(file: &File) -> Result<Header, Fault> {
     let (size, mut block) = (metadata.len(), [0; BLOCK]);
     file.read_exact_at(&mut block[..size.min(BLOCK as u64) as usize], HEADER_AT).map_err(Fault::os("reading"))?;
     let header = match Header::from_block(&block) {
-        // Neither is a page that was truncated, and the remedies differ. A later version may have any size.
+        // These come before the size: only a truncated page of this version is refused for that.
         Err(fault @ (Fault::Foreign | Fault::Version { .. })) if size > 0 => return Err(fault),
         _ if size != SIZE && size != FORMER_SIZE => return Err(Fault::Size { found: size }),
         header => header?,
