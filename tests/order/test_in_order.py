@@ -147,11 +147,10 @@ def test_an_event_from_the_future_is_released_at_once() -> None:
 
 
 def test_a_clock_that_has_just_begun() -> None:
-    """Time before 1970 is never needed."""
-    source = ManualSource(start_us=0)
-    feeds = ([(Timestamp(number), number) for number in range(start, 50, 2)] for start in (0, 1))
-    merged = in_order(*feeds, Live(), clock=Clock(source=source), max_wait=0.01, max_items=9)
-    assert [next(merged).event for _ in range(50)] == list(range(50))
+    """Time before 1970 is never needed, also not for the age of events while a share is full and a feed is silent."""
+    feed = [(Timestamp(number), number) for number in range(1, 51)]  # a second one is late if its thread is slow
+    merged = in_order(feed, Live(), clock=Clock(source=ManualSource(start_us=0)), max_wait=0.01, max_items=6)
+    assert [next(merged)[1:] for _ in feed] == [(number, 0, False, None, (1,)) for _, number in feed]
 
 
 @pytest.mark.parametrize("first", [0, 3600])
