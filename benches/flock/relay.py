@@ -9,6 +9,7 @@ from __future__ import annotations
 import ctypes
 import heapq
 import json
+import os
 import random
 import select
 import signal
@@ -16,6 +17,7 @@ import socket
 import sys
 import time
 from collections import Counter
+from contextlib import suppress
 from dataclasses import asdict, dataclass
 from itertools import combinations, count
 from typing import Any
@@ -182,6 +184,9 @@ def main() -> int:
     libc = ctypes.CDLL(None)
     libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
     libc.prctl(PR_SET_TIMERSLACK, 1)  # the default delays each datagram by up to 50 us
+    with suppress(PermissionError):  # then the report shows how late it was
+        # A network does not wait for a core. On a busy machine, that would add up to 20 ms to each delay.
+        os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     config = json.loads(sys.argv[1])
     Relay(config["addresses"], Conditions(**config["conditions"]), config["seed"]).run()
