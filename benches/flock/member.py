@@ -173,7 +173,10 @@ class MemberProcess:
         try:
             signal.alarm(30)
             issued = [self.flock.clock.now() for _ in range(timestamps)]
-            offset_us = self.flock.clock.now().physical_us - self._source() // 1000
+            before_us = self._source() // 1000
+            now_us = self.flock.clock.now().physical_us
+            after_us = self._source() // 1000
+            offset_us = now_us - min(max(before_us, now_us), after_us)  # a pause between the readings is no offset
             ready = self.do_ready(0.0)
         except BaseException as error:
             return {"failure": f"{type(error).__name__}: {error}"}

@@ -93,8 +93,11 @@ fail("HeaderError", lambda: waiting.accept_header("noon"))
 fail("InvalidKey", lambda: waiting.rotate("noon"))
 fail("FlockError", lambda: stopped.header("billing"))
 fail("PageError", lambda: Clock.open("other.page"))
-source.advance(10_000_000)
-fail("LeaseExpired", page.now)
+for _ in range(1000):  # the thread that renews the lease may come between the next two lines
+    source.advance(10_000_000)
+    fail("LeaseExpired", page.now)
+    if not found["LeaseExpired"].startswith("Timestamp"):
+        break
 """
 
 

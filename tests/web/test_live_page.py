@@ -10,6 +10,7 @@ import threading
 import tracemalloc
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
+from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -102,7 +103,7 @@ def request_events(server: Server, reader: socket.socket, receive_buffer: int | 
 
 def are_stopped(server: Server, readers: int) -> bool:
     """Whether the server has so many readers, and waits for each of them."""
-    flows = [connection.flow for connection in server.server_state.connections]  # type: ignore[union-attr]
+    flows = [connection.flow for connection in [*server.server_state.connections]]  # type: ignore[union-attr]
     return len(flows) == readers and all(flow is not None and flow.write_paused for flow in flows)
 
 
@@ -160,9 +161,9 @@ def _memory(page: LivePage, readers: int) -> int:
         gc.collect()
         tracemalloc.start()
         stack.callback(tracemalloc.stop)
-        for reader in sockets:
+        for number, reader in enumerate(sockets, 1):  # one wait for all would limit the speed of the machine
             request_events(server, reader, receive_buffer=4096)
-        until(lambda: are_stopped(server, readers))
+            until(partial(are_stopped, server, number))
         gc.collect()
         transports = ("*/socket.py", "*/selectors.py", "*/asyncio/selector_events.py", "*/asyncio/trsock.py")
         filters = [tracemalloc.Filter(False, file) for file in transports]
@@ -212,7 +213,6 @@ def test_a_cookie_for_one_reader() -> None:
 
 
 def test_nothing_compresses_the_events() -> None:
-    """Middleware leaves a response alone that has a content encoding, and proxies one with ``no-transform``."""
     """Middleware leaves a response with a content encoding alone, and proxies one with ``no-transform``."""
     feed = EventFeed()
     feed.publish([(Clock().now(), "first")])
