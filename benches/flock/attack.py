@@ -23,8 +23,8 @@ _T = TypeVar("_T")
 REFUSALS = ("malformed", "version", "unauthenticated", "unknown_key", "forged")
 #: The name of the receive loop's thread, set in ``bare.c``.
 BARE_THREAD = "bare-loop"
-#: Number and interval of checks whether all datagrams have been read.
-CHECKS, CHECK_S = 50, 0.05
+#: Number and interval of checks whether all datagrams have been read. A busy machine needs seconds.
+CHECKS, CHECK_S = 600, 0.05
 
 
 @dataclass(frozen=True, slots=True)
@@ -127,9 +127,13 @@ class Attack:
         others = sum(one.to not in self._peers for one in packets)
         return len(packets) - others, others
 
-    def drained(self, before: Counts, sent: int) -> Counts:
-        """Return the member's counters after it has read all datagrams."""
-        return _poll(self.counts, lambda now: now.refused - before.refused + now.dropped - before.dropped >= sent)
+    def drained(self, before: Counts, sent: int, names: Sequence[str] = REFUSALS) -> Counts:
+        """Return the member's counters after it has read all datagrams, which belong in the counters with these names."""
+
+        def gone(counts: Counts) -> int:
+            return counts.dropped + sum(counts.counters[name] for name in names)
+
+        return _poll(self.counts, lambda now: gone(now) - gone(before) >= sent)
 
     def in_turns(self, kind: str, pairs: int, count: int, rate: int) -> tuple[Ratio, Sent]:
         """Send the same datagrams to the member and to the bare loop, in alternating blocks. Also returns what the member got.
