@@ -8,11 +8,9 @@ Takes 3 min. Needs Chromium and playwright.
 
 from __future__ import annotations
 
-import gzip
 import sys
 import time
 from contextlib import ExitStack, closing
-from pathlib import Path
 from typing import TYPE_CHECKING
 from unittest import mock
 
@@ -23,10 +21,10 @@ from playwright.sync_api import sync_playwright
 from tests.cli.node_processes import node
 from tests.unit.flocks import flocks, introduce, together
 from tests.web.conftest import CHROMIUM
+from tests.web.test_files import compressed_size
 from tests.web.test_live_page import memory_of_stopped_readers
 from tests.web.test_page import opened, served
 
-import flocktime.web
 from flocktime._backend import SkewedSource
 from flocktime.cli.node.server import StatusServer
 from flocktime.cli.tcp import Address
@@ -43,21 +41,13 @@ if TYPE_CHECKING:
 
 __all__ = ["measure"]
 
-FILES = ("index.html", "live_page.css", "live_page.js", "events.js", "flocktime.js")
-
 
 def measure(*, seconds: float) -> Table:
     """Measure all bars."""
     if CHROMIUM is None:
         raise HarnessError("Chromium is not installed")
     table = Table("live page", "eight members, one wrong", {"seconds": seconds})
-    folder = Path(flocktime.web.__file__).parent
-    table.add(
-        "all files, compressed",
-        sum(len(gzip.compress((folder / name).read_bytes())) for name in FILES),
-        "B",
-        most=15_000,
-    )
+    table.add("all files as they are sent, compressed", compressed_size(), "B", most=15_000)
     table.add("a hundred readers of events that stop, beside one", memory_of_stopped_readers() / 1e6, "MB", most=1)
     with sync_playwright() as playwright:
         browser = playwright.chromium.launch(executable_path=CHROMIUM)

@@ -19,9 +19,14 @@ def test_files_have_their_types() -> None:
     assert [static_file(path) for path in ("files.py", "../py.typed", "/index.html", "nothing.js")] == [None] * 4
 
 
+def compressed_size() -> int:
+    """The bytes of all files that a browser loads, each compressed."""
+    return sum(len(gzip.compress(file.body)) for file in _files().values())
+
+
 def test_the_page_is_small() -> None:
     """All files that a browser loads have at most 15 kB together, each compressed."""
-    assert sum(len(gzip.compress(file.body)) for file in _files().values()) <= 15_000
+    assert compressed_size() <= 15_000
 
 
 def test_only_comments_are_left_out() -> None:
