@@ -16,12 +16,13 @@ TIMEOUT_S = 30.0
 
 
 @contextmanager
-def flocks(count: int, **given: Any) -> Iterator[list[Flock]]:
-    """Create members that know each other, with the same arguments."""
+def flocks(count: int, *, introduced: bool = True, **given: Any) -> Iterator[list[Flock]]:
+    """Create members with the same arguments. If they are ``introduced``, they know each other."""
     with ExitStack() as stack:
         common = {"round": ROUND_S, "anchor": False, **given}
         members = [stack.enter_context(Flock("127.0.0.1:0", name=f"member-{i}", **common)) for i in range(count)]
-        introduce(members)
+        if introduced:
+            introduce(members)
         yield members
 
 

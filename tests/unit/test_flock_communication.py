@@ -209,8 +209,7 @@ def test_a_wrong_os_clock() -> None:
 
 def test_who_is_heard() -> None:
     """A member hears those that ask it, but not those that ask the same seed."""
-    with flocks(4) as (seed, *others):
-        seed.set_peers([])
+    with flocks(4, introduced=False) as (seed, *others):
         for other in others:
             other.set_peers([str(seed.address)])
         until(lambda: seed.status().quorum)
