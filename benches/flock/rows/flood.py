@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import random
-import time
 from contextlib import ExitStack
 from statistics import median
 from typing import TYPE_CHECKING
@@ -126,12 +125,11 @@ def _replay(table: Table, attack: Attack, options: Options) -> None:
         pause(3 * options.round_s)
         captured = [one.data.hex() for one in incoming.packets()]
     attack.replies()
-    begun = time.monotonic()
     before, round_before = attack.counts(), attack.member.ask("status")["round"]
     attack.begin("replays", REPLAYS, options.rate, captured)
     sent = attack.end()
     after = attack.drained(before, REPLAYS, ("replayed", "unproven"))
-    seconds, round_after = time.monotonic() - begun, attack.member.ask("status")["round"]
+    round_after = attack.member.ask("status")["round"]
     lost = after.dropped - before.dropped
     risen = {name: after.counters[name] - before.counters[name] for name in ("replayed", "unproven", "accepted")}
     table.add("replays: sent", sent.counts.total(), "", least=REPLAYS)
@@ -140,7 +138,7 @@ def _replay(table: Table, attack: Attack, options: Options) -> None:
     counted = risen["replayed"] + risen["unproven"]
     table.add("replays: counted as replayed or unproven", counted, "", least=REPLAYS - lost)
     table.add("replays: accepted meanwhile, the flock's own", risen["accepted"], "",
-              most=20 * (2 + seconds / options.round_s))  # fmt: skip
+              most=20 * (2 + sent.seconds / options.round_s))  # fmt: skip
     # Some authentic requests from unknown addresses get a reply, so that a member with a new address is found again.
     rounds = round_after - round_before + 1
     table.add("replays: replies to other addresses", attack.replies()[1], "", most=MAX_UNPROVEN_REPLIES * rounds)
