@@ -184,8 +184,8 @@ def main() -> int:
     libc = ctypes.CDLL(None)
     libc.prctl(PR_SET_PDEATHSIG, signal.SIGKILL)
     libc.prctl(PR_SET_TIMERSLACK, 1)  # the default delays each datagram by up to 50 us
-    with suppress(PermissionError):  # then the report shows how late it was
-        # A network does not wait for a core. On a busy machine, that would add up to 20 ms to each delay.
+    # Without real-time priority, a busy machine delays datagrams by up to 20 ms more. The report shows how late they were.
+    with suppress(PermissionError):
         os.sched_setscheduler(0, os.SCHED_FIFO, os.sched_param(1))
     signal.signal(signal.SIGINT, signal.SIG_IGN)
     config = json.loads(sys.argv[1])

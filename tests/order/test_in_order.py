@@ -147,8 +147,8 @@ def test_an_event_from_the_future_is_released_at_once() -> None:
 
 
 def test_a_clock_that_has_just_begun() -> None:
-    """Time before 1970 is never needed, also not for the age of events while a share is full and a feed is silent."""
-    feed = [(Timestamp(number), number) for number in range(1, 51)]  # a second one is late if its thread is slow
+    """No time before 1970 is calculated, even while one feed has filled its share and the other is silent."""
+    feed = [(Timestamp(number), number) for number in range(1, 51)]
     merged = in_order(feed, Live(), clock=Clock(source=ManualSource(start_us=0)), max_wait=0.01, max_items=6)
     assert [next(merged)[1:] for _ in feed] == [(number, 0, False, None, (1,)) for _, number in feed]
 

@@ -103,7 +103,8 @@ def request_events(server: Server, reader: socket.socket, receive_buffer: int | 
 
 def are_stopped(server: Server, readers: int) -> bool:
     """Whether the server has so many readers, and waits for each of them."""
-    flows = [connection.flow for connection in [*server.server_state.connections]]  # type: ignore[union-attr]
+    connections = [*server.server_state.connections]  # a copy, because the server's thread changes the set
+    flows = [connection.flow for connection in connections]  # type: ignore[union-attr]
     return len(flows) == readers and all(flow is not None and flow.write_paused for flow in flows)
 
 
@@ -161,7 +162,7 @@ def _memory(page: LivePage, readers: int) -> int:
         gc.collect()
         tracemalloc.start()
         stack.callback(tracemalloc.stop)
-        for number, reader in enumerate(sockets, 1):  # one wait for all would limit the speed of the machine
+        for number, reader in enumerate(sockets, 1):  # a busy machine cannot serve them all within one timeout
             request_events(server, reader, receive_buffer=4096)
             until(partial(are_stopped, server, number))
         gc.collect()

@@ -65,7 +65,7 @@ def stamp(record: Any, timestamp: Timestamp | None) -> None:
 
 
 def keep_message(record: logging.LogRecord) -> None:
-    """Make the message of a record that has been stamped, once for all. Its arguments may need a database query for that."""
+    """Format the message of a stamped record and keep it, because formatting its arguments may query a database."""
     vars(record)["flocktime"].message = record.msg, record.args, record.getMessage()
 
 
