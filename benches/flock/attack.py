@@ -121,6 +121,15 @@ class Attack:
         answer = self._flooder.answer(self._timeout_s)
         return Sent(Counter(answer["sent"]), answer["seconds"])
 
+    def overheard(self, seconds: float) -> list[str]:
+        """Return the packets to the member of this time, in hexadecimal. If its peers were paused, wait for the first one."""
+        with PacketCapture(self.address, incoming=True) as incoming:
+            pause(seconds)
+            packets = _poll(incoming.packets, bool)
+        if not packets:
+            raise HarnessError(f"no peer sent a packet to {self.address} in {seconds + CHECKS * CHECK_S:g} s")
+        return [one.data.hex() for one in packets]
+
     def replies(self) -> tuple[int, int]:
         """Return the number of datagrams from the member to its peers, and to other addresses, since the last call."""
         packets = self._outgoing.packets()

@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING
 
 from benches.common.figures import Table, quantile
 from benches.flock.attack import REFUSALS, Attack, Counts, Ratio, Sent
-from benches.flock.capture import PacketCapture, need_root
-from benches.flock.cluster import TestCluster, member_configs, pause
+from benches.flock.capture import need_root
+from benches.flock.cluster import TestCluster, member_configs
 from benches.flock.compared import add_synchronised, compare
 from benches.flock.rows.skew import settled
 
@@ -121,9 +121,7 @@ def _cost(table: Table, kind: str, ratio: Ratio, block: int) -> None:
 
 def _replay(table: Table, attack: Attack, options: Options) -> None:
     """Capture authentic packets to this member, and send them again from other addresses."""
-    with PacketCapture(attack.address, incoming=True) as incoming:
-        pause(3 * options.round_s)
-        captured = [one.data.hex() for one in incoming.packets()]
+    captured = attack.overheard(3 * options.round_s)
     attack.replies()
     before, round_before = attack.counts(), attack.member.ask("status")["round"]
     attack.begin("replays", REPLAYS, options.rate, captured)
