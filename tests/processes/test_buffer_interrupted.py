@@ -10,6 +10,7 @@ import threading
 from collections.abc import Callable
 from pathlib import Path
 from time import monotonic
+from types import FrameType
 from typing import Any
 
 import pytest
@@ -112,17 +113,21 @@ def test_an_interrupted_consumer_wakes_the_next_one(tmp_path: Path, seed: int) -
 def test_a_fork_in_a_signal_handler_ends_the_wait_of_the_child(tmp_path: Path) -> None:
     """No thread of the child could wake it, so its wait raises. The wait of the parent continues."""
     from flocktime.events import ForkedBuffer
+    from flocktime.events.waiting import take
 
     def child() -> list[str]:
-        buffer, children = EventBuffer(1), list[int]()
+        buffer, children, has_forked = EventBuffer(1), list[int](), threading.Event()
 
-        def handler(*_: object) -> None:
-            children.append(os.fork())
+        def handler(_: int, frame: FrameType | None) -> None:
+            if frame is not None and frame.f_code is take.__code__ and not children:  # only during the wait
+                children.append(os.fork())
+                if children[0]:
+                    has_forked.set()
 
         signal.signal(signal.SIGALRM, handler)
         try:
-            Running(lambda: (threading.Event().wait(1), buffer.push("the parent's")))
-            signal.setitimer(signal.ITIMER_REAL, 0.1)  # the fork must not happen before the wait
+            Running(lambda: (has_forked.wait(TIMEOUT_S), buffer.push("the parent's")))
+            signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
             found = buffer.pop()[1]
         except ForkedBuffer:
             os._exit(7)

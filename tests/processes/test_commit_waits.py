@@ -6,6 +6,7 @@ import os
 import signal
 import threading
 from pathlib import Path
+from types import FrameType
 
 import pytest
 
@@ -26,10 +27,15 @@ def _clock() -> Clock:
 def test_an_exception_of_a_signal_handler_ends_the_wait(tmp_path: Path) -> None:
     """Signals are handled during a wait. If the handler raises, the wait ends at once with that exception."""
 
+    def interrupt(_: int, frame: FrameType | None) -> None:
+        # If the process is paused, signals also arrive before the wait and after it.
+        if frame is not None and frame.f_code.co_name == "wait_until":
+            raise KeyboardInterrupt
+
     def child() -> str:
         clock = _clock()
         ts = stamp(clock.now().physical_us + 3_600_000_000)
-        signal.signal(signal.SIGALRM, signal.default_int_handler)
+        signal.signal(signal.SIGALRM, interrupt)
         signal.setitimer(signal.ITIMER_REAL, 0.05, 0.05)
         try:
             clock.wait_until(ts)

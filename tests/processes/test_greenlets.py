@@ -12,12 +12,12 @@ from tests.support import environment, needs_compiled_backend
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
-PROGRAM = """
+PROGRAM = '''
 from gevent import monkey
 
 monkey.patch_all()
 
-import threading
+import socket, threading, time
 from datetime import timedelta
 
 import gevent
@@ -25,33 +25,40 @@ import gevent
 from flocktime import Clock, Flock, NotReady, WaitTimeout
 from flocktime.testing import SkewedSource
 
-turns = 0
-
-def other():
-    global turns
-    while True:
-        turns += 1
+def take_turns_during(endless_wait):
+    """Take at least 50 turns, the last six within 0.1 s. On a busy machine that needs longer, so the wait has no end."""
+    waiter, turns = gevent.spawn(endless_wait), []
+    while len(turns) < 50 or turns[-1] - turns[-6] > 0.1:
         gevent.sleep(0.001)
+        turns.append(time.monotonic())
+    assert not waiter.dead
+    waiter.kill()
 
-gevent.spawn(other)
 source = SkewedSource()
 source.set_error_bound(0)
 clock = Clock(source=source)
-ahead = clock.now() + timedelta(seconds=0.2)
-"""
+far = clock.now() + timedelta(hours=1)
+'''
 WAITS = {
-    "a commit wait": "assert clock.wait_until(ahead).earliest > ahead",
+    "a commit wait": """
+take_turns_during(lambda: clock.wait_until(far))
+ahead = clock.now() + timedelta(seconds=0.02)
+assert clock.wait_until(ahead).earliest > ahead""",
     "a commit wait with a timeout": """
+take_turns_during(lambda: clock.wait_until(far, timeout=1000))
 try:
-    clock.wait_until(ahead + timedelta(hours=1), timeout=0.1)
+    clock.wait_until(far, timeout=0.02)
 except WaitTimeout:
     pass
 else:
     raise AssertionError""",
     "a flock that is not ready": """
-with Flock("127.0.0.1:0", peers=["127.0.0.1:9"], name="kitchen") as flock:
+silent = socket.socket(socket.AF_INET, socket.SOCK_DGRAM)
+silent.bind(("127.0.0.1", 0))
+with silent, Flock("127.0.0.1:0", peers=["{}:{}".format(*silent.getsockname())], name="kitchen") as flock:
+    take_turns_during(lambda: flock.ready(1000))
     try:
-        flock.ready(0.2)
+        flock.ready(0.02)
     except NotReady:
         pass
     else:
@@ -60,7 +67,7 @@ with Flock("127.0.0.1:0", peers=["127.0.0.1:9"], name="kitchen") as flock:
 states, ended = [], threading.Event()
 with Flock("127.0.0.1:0", name="kitchen") as flock:
     flock.on_state(lambda change: (states.append(change.state), change.state == "stopped" and ended.set()))
-    gevent.sleep(0.1)
+    take_turns_during(ended.wait)
 ended.wait()
 assert states == ["alone", "stopped"], states""",
 }
@@ -70,6 +77,6 @@ assert states == ["alone", "stopped"], states""",
 def test_other_greenlets_run_during_a_wait(wait: str) -> None:
     """They have many turns during each wait, which has the same result as without gevent."""
     pytest.importorskip("gevent", reason="gevent is not installed")
-    program = f"{PROGRAM}\nturns = 0\n{WAITS[wait]}\nassert turns > 5, turns"
+    program = PROGRAM + WAITS[wait]
     run = subprocess.run([sys.executable, "-c", program], env=environment(), capture_output=True, timeout=TIMEOUT_S)
     assert (run.returncode, run.stderr.decode()) == (0, "")
