@@ -37,7 +37,9 @@ def gunicorn(*, preload: bool) -> list[str]:
 def uvicorn(workers: int) -> list[str]:
     """The command, without the socket. uvicorn starts its workers as new processes and does not fork them."""
     quiet = ["--no-access-log", "--log-level", "warning", "--lifespan", "off"]
-    return ["uvicorn", "--workers", str(workers), *quiet, "benches.host_page.app:asgi"]
+    # By default uvicorn kills a worker that needs five seconds to start, as on a busy machine.
+    patient = f"--timeout-worker-healthcheck={TIMEOUT_S:.0f}"
+    return ["uvicorn", "--workers", str(workers), patient, *quiet, "benches.host_page.app:asgi"]
 
 
 @contextmanager

@@ -11,8 +11,9 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
-#: A child that hangs, for example on a lock that is never released, ends itself after this.
-TIMEOUT_S = 60
+#: A child that hangs, for example on a lock that is never released, ends itself after this. On a busy machine, some children
+#: of the pure-Python backend compute for half a minute.
+TIMEOUT_S = 180
 
 
 def forked(

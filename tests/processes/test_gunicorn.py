@@ -7,6 +7,7 @@ import socket
 import subprocess
 import sys
 import threading
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 
@@ -49,6 +50,14 @@ def _get(address: tuple[str, int], sent: str | None) -> tuple[int, str]:
         connection.close()
 
 
+def _wait_for_two_workers(address: tuple[str, int]) -> None:
+    """On a busy machine, the first worker could answer all requests before the second one has started."""
+    pids, deadline_s = set[str](), time.monotonic() + TIMEOUT_S
+    while len(pids) < 2:
+        assert time.monotonic() < deadline_s, "only one worker answers"
+        pids.add(_get(address, None)[1].split()[1])
+
+
 def test_preloaded_workers_never_repeat() -> None:
     """The workers' timestamps are unique, and each one is above the timestamp of its request."""
     answers: list[tuple[Timestamp, int]] = []
@@ -69,6 +78,7 @@ def test_preloaded_workers_never_repeat() -> None:
             failures.append(failure)
 
     with _served() as address:
+        _wait_for_two_workers(address)
         threads = [threading.Thread(target=client) for _ in range(CLIENTS)]
         for thread in threads:
             thread.start()

@@ -108,7 +108,8 @@ def test_an_orphan_renews_the_lease(page: Path, tmp_path: Path) -> None:
         assert clock.page is not None
         inherited = clock.page.renewals
         first = last = clock.now()
-        while last.physical_us - first.physical_us < 1_000_000:
+        # A paused process makes fewer renewals in a second.
+        while last.physical_us - first.physical_us < 1_000_000 or clock.page.renewals < inherited + 3:
             ts = clock.now()
             assert last < ts
             last = ts
