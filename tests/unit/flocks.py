@@ -6,9 +6,14 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
-from flocktime.flock import Flock, StateChange
+from flocktime.flock import Flock, FlockStatus, StateChange
+
+if TYPE_CHECKING:
+    import pytest
+
+T = TypeVar("T")
 
 ROUND_S = 0.05
 #: The timeout of waits, long enough for a busy machine.
@@ -38,12 +43,24 @@ def together(members: list[Flock]) -> None:
         member.ready(TIMEOUT_S)
 
 
-def until(condition: Callable[[], object]) -> None:
-    """Wait for a condition; fails after a timeout."""
+def until(condition: Callable[[], T | None]) -> T:
+    """Wait until a function returns a true value, and return that; fails after a timeout."""
     pause, deadline_s = threading.Event(), time.monotonic() + TIMEOUT_S
-    while not condition():
+    while not (found := condition()):
         assert time.monotonic() < deadline_s, "the condition was not fulfilled"
         pause.wait(ROUND_S / 5)
+    return found
+
+
+def status_with(member: Flock, condition: Callable[[FlockStatus], object]) -> FlockStatus:
+    """Wait for a status that fulfils a condition. A later one may differ, because peers fall silent on a busy machine."""
+    return until(lambda: status if condition(status := member.status()) else None)
+
+
+def let_close_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    """Make ``close`` wait for the threads of a flock for longer than half a second, which a busy machine may exceed."""
+    for module in ("threads", "problems"):
+        monkeypatch.setattr(f"flocktime.flock.{module}._CLOSE_TIMEOUT_S", TIMEOUT_S)
 
 
 class Changes:

@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from flocktime.flock import Flock, StateChange
-from tests.unit.flocks import TIMEOUT_S, Changes, flocks, together, until
+from tests.unit.flocks import TIMEOUT_S, Changes, flocks, let_close_wait, together, until
 
 HERE = "127.0.0.1:0"
 
@@ -66,6 +66,7 @@ def test_a_callback_that_raises(monkeypatch: pytest.MonkeyPatch) -> None:
     """Its exceptions go to ``threading.excepthook``; it and the others are called for later changes all the same."""
     raised: list[Any] = []
     monkeypatch.setattr(threading, "excepthook", raised.append)
+    let_close_wait(monkeypatch)
     with flocks(4) as members:
 
         @members[0].on_state

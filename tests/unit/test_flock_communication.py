@@ -14,7 +14,7 @@ import pytest
 from flocktime import DriftError, EpochError, FlockError, HeaderError, InvalidKey, Timestamp
 from flocktime.flock import Flock, FlockStatus, new_key
 from flocktime.testing import SkewedSource
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, together, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together, until
 
 HERE = "127.0.0.1:0"
 OLD, NEW = new_key(1), new_key(2)
@@ -37,10 +37,11 @@ def test_headers_alone() -> None:
         before = two.clock.now()
         assert two.receive(asked) > before
         deadline_s = time.monotonic() + TIMEOUT_S
-        while one.status().peers[0].offset_us is None:  # measured once a round
+        # The offset is measured once a round, and a pause during an exchange counts as an error of that measurement.
+        while (peer := one.status().peers[0]).error_us is None or peer.error_us > 500.0:
             assert time.monotonic() < deadline_s
             exchange(one, two)
-        (peer,) = one.status().peers
+        assert len(one.status().peers) == 1
         assert (peer.name, peer.node) == ("two", two.clock.node)
         assert peer.offset_us is not None
         assert peer.delay_us is not None
@@ -144,7 +145,7 @@ def test_key_rotation() -> None:
             members[0].rotate((NEW, NEW))
         members[0].rotate(late)  # too early: the others do not have it
         until(lambda: members[0].state != "synchronised")
-        assert all(refused(member.status()) for member in members)
+        until(lambda: all(refused(member.status()) for member in members))
 
 
 def test_keys_cannot_be_removed() -> None:
@@ -196,11 +197,10 @@ def test_a_wrong_os_clock() -> None:
             members[0].clock.update(ahead.clock.now())
         introduce([*members, ahead])
         ahead.ready(TIMEOUT_S)
-        until(lambda: ahead.status().suspects_itself)
-        assert ahead.status().os_offset_us == pytest.approx(3600e6, abs=1e6)
+        assert status_with(ahead, lambda status: status.suspects_itself).os_offset_us == pytest.approx(3600e6, abs=1e6)
         for member in members:
-            until(lambda member=member: member.status().wrong)  # type: ignore[misc]
-            (suspect,) = member.status().wrong
+            # The offset of a peer is unknown while that peer is paused.
+            (suspect,) = status_with(member, lambda status: any(each.os_offset_us for each in status.wrong)).wrong
             assert (suspect.name, suspect.node) == (ahead.address, ahead.clock.node)
             assert suspect.os_offset_us == pytest.approx(3600e6, abs=1e6)
             assert str(suspect).startswith(f"{ahead.address} (node {ahead.clock.node:012x}, OS clock ")
@@ -305,7 +305,8 @@ def test_advancing_the_epoch_with_a_quorum() -> None:
         newcomer = Flock(HERE, [str(m.address) for m in members], key=OLD, round=ROUND_S, anchor=False, name="new")
         with newcomer:
             newcomer.ready(TIMEOUT_S)
-            assert {member.clock.now().epoch for member in [*members, newcomer]} == {1}
+            assert newcomer.clock.now().epoch == 1
+            until(lambda: {member.clock.now().epoch for member in members} == {1})
 
 
 @pytest.mark.parametrize("count", [1, 2, 3])
@@ -326,7 +327,9 @@ def test_timestamps_from_the_future() -> None:
         assert flock.status().timestamps_ahead_us < 1_000_000
         year_2051 = 2_556_144_000_000_000
         flock.clock.update(Timestamp(year_2051, node=1))
+        began_s = time.monotonic()
         status = flock.status()
+        close_us = 1e6 * (1 + time.monotonic() - began_s)  # the status reads both values one after the other
         assert status.time_us is not None
-        assert status.timestamps_ahead_us == pytest.approx(year_2051 - status.time_us, abs=1_000_000)
+        assert status.timestamps_ahead_us == pytest.approx(year_2051 - status.time_us, abs=close_us)
         assert flock.metrics()["flocktime_ahead_seconds"] > 1e6

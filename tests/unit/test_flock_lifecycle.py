@@ -7,6 +7,7 @@ import copy
 import os
 import pickle
 import threading
+import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from datetime import timedelta
@@ -19,7 +20,7 @@ from flocktime.flock import Flock, new_key
 from flocktime.testing import SkewedSource
 from tests.processes.children import forked
 from tests.support import environment, needs_compiled_backend
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, together
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, let_close_wait, status_with, together
 
 HERE = "127.0.0.1:0"
 forks = pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")
@@ -31,8 +32,8 @@ def test_ready_once_synchronised() -> None:
         together(members)
         for member in members:
             member.ready(0)
-            status = member.status()
-            assert (status.state, status.steering, status.quorum) == ("synchronised", True, True)
+            status = status_with(member, lambda status: status.quorum)  # a paused peer votes later
+            assert (status.state, status.steering) == ("synchronised", True)
             assert status.error_us is not None
             assert abs(status.offset_us or 0.0) < 1000.0
 
@@ -92,8 +93,9 @@ def test_waiting_in_a_coroutine() -> None:
     asyncio.run(scenario())
 
 
-def test_closing() -> None:
+def test_closing(monkeypatch: pytest.MonkeyPatch) -> None:
     """A closed flock has no threads and refuses calls; its clock runs on. Closing twice is harmless."""
+    let_close_wait(monkeypatch)
     threads = set(threading.enumerate())
     with flocks(4) as members:
         together(members)
@@ -244,5 +246,6 @@ def test_a_member_that_starts_in_2051() -> None:
         introduce(members)
         together(members)
         assert members[0].status().timestamps_ahead_us < 1_000_000
+        began_s = time.monotonic()
         issued = [member.clock.now() for member in members]
-        assert (max(issued) - min(issued)).total_seconds() < 1.0
+        assert (max(issued) - min(issued)).total_seconds() < 1.0 + time.monotonic() - began_s

@@ -9,7 +9,7 @@ import pytest
 from flocktime import NotReady
 from flocktime.flock import Flock
 from flocktime.flock.problems import problems
-from tests.unit.flocks import ROUND_S, flocks, introduce, together, until
+from tests.unit.flocks import ROUND_S, flocks, introduce, status_with, together, until
 
 HERE = "127.0.0.1:0"
 
@@ -57,8 +57,7 @@ def test_duplicate_names_are_reported() -> None:
     with flocks(2, steer=True) as (one, other), Flock(HERE, name="member-0", round=ROUND_S, anchor=False) as copy:
         introduce([one, other, copy])
         for this, that in ((one, copy), (copy, one)):
-            until(lambda this=this: this.status().duplicate_names)
-            status = this.status()
+            status = status_with(this, lambda status: status.duplicate_names)
             assert status.duplicate_names == (that.address,)
             assert status.as_dict()["duplicate_names"] == [that.address]
             assert this.metrics()["flocktime_duplicate_names"] == 1.0

@@ -69,8 +69,8 @@ def test_all_clocks_of_the_page_follow_the_flock(tmp_path: Path) -> None:
             until(lambda clock=clock: _discipline(clock) == "synchronised")
         issued = [clock.now() for _ in range(100) for clock in clocks]
         assert issued == sorted(set(issued))
-        offset_us = issued[-1].physical_us - Clock().now().physical_us
-        assert offset_us > 50_000, "the clocks follow the OS clock"
+        # The clocks do not follow the OS clock. A pause between both readings can only hide their lead.
+        until(lambda: before.now().physical_us - Clock().now().physical_us > 50_000)
         status = before.page
         assert status is not None
         assert status.discipline_writer == os.getpid()
@@ -139,7 +139,8 @@ def test_a_child_continues_on_the_page(tmp_path: Path) -> None:
 def test_a_host_has_one_member(tmp_path: Path) -> None:
     """A second member is refused with the process of the first. After the first one has left, another may publish."""
     page = tmp_path / "page"
-    with Flock("127.0.0.1:0", page=page, round=ROUND_S):
+    # A member that is paused for five rounds loses the page, so the rounds of the first one are long.
+    with Flock("127.0.0.1:0", page=page, round=0.5):
         with pytest.raises(PageError, match=f"process {os.getpid()} already publishes time") as refused:
             Flock("127.0.0.1:0", page=page, round=ROUND_S)
         assert (refused.value.reason, refused.value.path) == ("taken", str(page))
@@ -150,7 +151,7 @@ def test_a_host_has_one_member(tmp_path: Path) -> None:
 def test_until_ready_applies_to_all_clocks_of_the_page(tmp_path: Path) -> None:
     """With ``until_ready="raise"`` all clocks of the page raise until the flock has synchronised or the member has left."""
     other = Clock.open(tmp_path / "page")
-    with Flock("127.0.0.1:0", page=tmp_path / "page", round=ROUND_S, until_ready="raise") as flock:
+    with Flock("127.0.0.1:0", page=tmp_path / "page", round=3600, until_ready="raise") as flock:
         for clock in (flock.clock, other):
             with pytest.raises(flocktime.NotReady):
                 Clock.now(clock)

@@ -12,7 +12,7 @@ from flocktime.cli.status import parse_status
 from flocktime.cli.status_text import state_text
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
-from tests.unit.flocks import ROUND_S, introduce, until
+from tests.unit.flocks import ROUND_S, introduce, status_with, until
 
 HERE = "127.0.0.1:0"
 
@@ -25,8 +25,7 @@ def test_an_undecided_member_names_distant_peers() -> None:
         Flock(HERE, name="ahead", source=SkewedSource(0.2), **given) as other,  # type: ignore[arg-type]
     ):
         introduce([one, other])
-        until(lambda: one.state == "undecided" and one.status().distant_peers())
-        status = one.status()
+        status = status_with(one, lambda status: status.state == "undecided" and status.distant_peers())
         assert status.max_drift_us == 50_000.0
         (suspect,) = status.distant_peers()
         assert (suspect.name, suspect.node) == (other.address, other.clock.node)
