@@ -216,7 +216,8 @@ def test_a_feed_that_raises_has_ended() -> None:
 @pytest.mark.parametrize("item", ["text", (1, 2), (Timestamp.MIN, 1, 2), None, Watermark(3)])  # type: ignore[arg-type]
 def test_what_is_not_an_event_is_refused(item: object) -> None:
     """The error has the item, and the other feeds continue."""
-    merged = in_order([item], [(Timestamp.MIN, "event")])  # type: ignore[list-item]
+    # The event waits for the first feed, so the error comes first, whichever thread is faster.
+    merged = in_order([item], [(stamp(1), "event")], max_wait=TIMEOUT_S)  # type: ignore[list-item]
     with pytest.raises(
         FeedFailed, match=r"feed 0 must yield \(Timestamp, event\) or Watermark\(Timestamp\), got"
     ) as caught:

@@ -50,6 +50,17 @@ class Watched(Progress):
             assert self.sleeping.acquire(timeout=TIMEOUT_S), "nothing waits"
 
 
+class Expiring(Progress):
+    """A wait times out as soon as ``is_over`` returns true. A short timeout may pass before the first read."""
+
+    def __init__(self, read: Callable[[str], Any], is_over: Callable[[], object]) -> None:
+        super().__init__(read=read)
+        self._is_over = is_over
+
+    def _next(self, wake: Any, past: VersionVector, deadline: Deadline) -> Any:
+        return super()._next(wake, past, Deadline(0) if self._is_over() else deadline)
+
+
 class Remote:
     """A position that a test gives, one for each read."""
 
@@ -310,11 +321,14 @@ def test_waiters_survive_failing_reads() -> None:
     applied = Progress(read=remote.read)
     applied.wait_until(past(a=1), TIMEOUT_S)
 
+    failed = threading.Event()
+
     def fail(log: str) -> int:
+        failed.set()
         raise OSError(f"no connection for {log}")
 
     with pytest.raises(NotApplied, match=r"The last read of 'b' has failed: OSError: no connection for b$") as refusal:
-        Progress(read=fail).wait_until(VersionVector({"b#1": 1}), 0.005)
+        Expiring(fail, failed.is_set).wait_until(VersionVector({"b#1": 1}), TIMEOUT_S)
     assert str(refusal.value.__cause__) == "no connection for b"
 
 
@@ -355,22 +369,24 @@ def test_a_recovered_read_is_no_cause() -> None:
             raise OSError("no connection")
         return 0
 
-    applied = Progress(read=read)
-    while len(reads) < 2:  # a busy machine may read only once in this time
-        with pytest.raises(NotApplied) as refusal:
-            applied.wait_until(past(a=1), 0.05)
+    with pytest.raises(NotApplied) as refusal:
+        Expiring(read, lambda: len(reads) == 2).wait_until(past(a=1), TIMEOUT_S)
     assert refusal.value.__cause__ is None
 
 
 def test_a_failing_log_does_not_hide_others() -> None:
     """The other logs are read all the same."""
+    asked, over = threading.Event(), threading.Event()
 
     def read(log: str) -> int:
+        asked.set()
         return {"a": 1, "c": 1}[log]
 
-    applied = Progress(read=read)
-    failing = wait_in_thread(applied, past(b=1), 0.05)
+    applied = Expiring(read, over.is_set)
+    failing = wait_in_thread(applied, past(b=1))
+    assert asked.wait(TIMEOUT_S)
     applied.wait_until(past(a=1, c=1), TIMEOUT_S)
+    over.set()
     with pytest.raises(NotApplied) as refusal:
         failing()
     assert isinstance(refusal.value.__cause__, KeyError)
