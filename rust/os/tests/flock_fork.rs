@@ -5,7 +5,7 @@ mod flocks;
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use flocks::*;
 use flocktime_core::{SteeredSource, TimeSource, Timestamp, fork};
@@ -45,12 +45,14 @@ fn a_member_is_detached_in_a_forked_child() {
     let dropped = Arc::new(AtomicBool::new(false));
     member.attach(Arc::new(DropFlag(Arc::clone(&dropped)))).expect("it runs");
     let source = SteeredSource::new(base.clone(), Arc::clone(member.steering()));
-    let offset = |source: &dyn TimeSource| source.wall_ns().expect("a time") - base.wall_ns().expect("a time");
-    assert!(!member.is_detached() && offset(&source).abs() > 10_000_000, "the flock's time differs from the base");
+    let offset = || lead_ns(|| source.wall_ns().expect("a time"), || base.wall_ns().expect("a time"));
+    assert!(!member.is_detached() && offset().abs() > 10_000_000, "the flock's time differs from the base");
 
     fork::entered_child();
     let began = Instant::now();
-    assert!(member.is_detached() && (0..1_000_000).contains(&-offset(&source)), "the base, read a moment later");
+    assert!(member.is_detached());
+    let shown = [&base as &dyn TimeSource, &source, &base].map(|each| each.wall_ns().expect("a time"));
+    assert!(shown.is_sorted(), "the source shows its base: {shown:?}");
     assert_eq!(member.status(), Status::Detached);
     assert_eq!(member.wait_state(0, TIMEOUT), []);
     let report = member.report();
@@ -61,7 +63,7 @@ fn a_member_is_detached_in_a_forked_child() {
     assert_eq!(member.set_peers(&["localhost:7".to_owned()]), Ok(()));
     member.stop();
     drop((member, members));
-    assert!(began.elapsed() < Duration::from_secs(2) && !dropped.load(Ordering::Relaxed));
+    assert!(began.elapsed() < TIMEOUT / 3 && !dropped.load(Ordering::Relaxed));
 
     // A child may start its own member.
     let own = start(MemberConfig { base: None, ..config(5, &base) });

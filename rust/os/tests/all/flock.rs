@@ -26,8 +26,7 @@ fn four_members_agree() {
     assert!(spread < 1_000_000, "the skew is {spread} ns");
     let sources: Vec<_> =
         members.iter().map(|(member, base)| SteeredSource::new(base.clone(), member.steering().clone())).collect();
-    let shown: Vec<i64> = sources.iter().map(|source| source.wall_ns().expect("a time")).collect();
-    let skew = shown.iter().max().expect("four") - shown.iter().min().expect("four");
+    let skew = skew_ns(&sources, |source| source.wall_ns().expect("a time"));
     assert!(skew < 20_000_000, "the skew of the sources is {skew} ns, that of their bases 120 ms");
     for (member, _) in &members {
         let report = until(member, "counting all", |report| report.flock.as_ref().is_some_and(|f| f.voters == 3));
@@ -38,8 +37,9 @@ fn four_members_agree() {
         assert_eq!(flock.counters.sent, report.io.datagrams_sent);
         assert_eq!(report.io.bytes_sent, report.io.datagrams_sent * SIZE as u64);
         assert_eq!((report.io.send_errors, report.io.receive_errors, report.io.last_error), (0, 0, None));
+        // A member that was paused for a second does not use the kernel's times of the datagrams that have waited.
         #[cfg(target_os = "linux")]
-        assert!(report.io.kernel_stamped > 10 * (1 + report.io.unstamped), "{:?}", report.io.kernel_stamped);
+        until(member, "stamped by the kernel", |report| report.io.kernel_stamped > 10 * (1 + report.io.unstamped));
     }
 }
 

@@ -1,7 +1,7 @@
 //! Members on real sockets, and faults of the network, the peers and the clocks.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use crate::flocks::*;
 use flocktime_core::{TimeSource, Timestamp};
@@ -73,7 +73,7 @@ fn a_member_stops_at_once() {
         assert_eq!(waiting.join().expect("it waited"), []);
     });
     member.stop();
-    assert!(began.elapsed() < Duration::from_secs(2), "{:?}", began.elapsed());
+    assert!(began.elapsed() < TIMEOUT / 3, "{:?}", began.elapsed());
     assert_eq!(
         (member.status(), member.rotate(keyring(2))),
         (Status::Stopped, Err(MemberError::Unavailable(Status::Stopped)))
@@ -152,8 +152,9 @@ fn a_broken_oscillator_is_survived() {
     let round = member.report().flock.expect("it runs").round;
     until(&member, "going on", |report| report.flock.as_ref().is_some_and(|flock| flock.round > round + 3));
     base.step(-(base.raw_ns() as i64 / 2)); // H counts from the start of the machine, and cannot fall below zero
+    let round = member.report().flock.expect("it runs").round;
     let report =
-        until(&member, "going on", |report| report.flock.as_ref().is_some_and(|flock| flock.round > round + 9));
+        until(&member, "going on", |report| report.flock.as_ref().is_some_and(|flock| flock.round > round + 5));
     assert_eq!(report.flock.expect("it runs").counters.backward_raw, 1);
 }
 

@@ -105,18 +105,22 @@ pub(crate) fn until(member: &Member, what: &str, holds: impl Fn(&MemberReport) -
 
 /// The skew of the members' clocks, nanoseconds, measured against the machine's oscillator, which all of them share.
 pub(crate) fn spread_ns(members: &[(Member, Skewed)]) -> i64 {
-    let start = OsSource.raw_ns();
-    let shown: Vec<i64> = members
-        .iter()
-        .map(|(member, base)| {
-            let before = OsSource.raw_ns();
-            let h_ns = base.raw_ns();
-            let after = OsSource.raw_ns();
-            let at = before + (after - before) / 2;
-            member.steering().guidance().discipline.at(h_ns) - (at - start) as i64
-        })
-        .collect();
-    shown.iter().max().expect("members") - shown.iter().min().expect("members")
+    skew_ns(members, |(member, base)| member.steering().guidance().discipline.at(base.raw_ns()))
+}
+
+/// The skew of any clocks, nanoseconds. A pause of this thread does not count.
+pub(crate) fn skew_ns<T>(clocks: &[T], read: impl Fn(&T) -> i64) -> i64 {
+    let shown: Vec<i64> = clocks.iter().map(|clock| lead_ns(|| read(clock), || OsSource.raw_ns() as i64)).collect();
+    shown.iter().max().expect("clocks") - shown.iter().min().expect("clocks")
+}
+
+/// How far a clock is ahead of another one, nanoseconds. The fastest of some readings counts, because others may contain a pause.
+pub(crate) fn lead_ns(clock: impl Fn() -> i64, other: impl Fn() -> i64) -> i64 {
+    let read = |_| {
+        let (before, shown, after) = (other(), clock(), other());
+        (after - before, shown - before.midpoint(after))
+    };
+    (0..10).map(read).min().expect("readings").1
 }
 
 /// A socket of no member.

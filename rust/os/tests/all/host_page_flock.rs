@@ -257,7 +257,10 @@ fn no_timestamp_goes_back() {
             assert!(ts > last, "{ts} after {last}");
             (last, count) = (ts, count + 1);
         }
-        last
+        // On a busy machine, this thread may have missed all lines. The last one is still followed.
+        let ts = clock.now().expect("a timestamp");
+        assert!(ts > last, "{ts} after {last}");
+        ts
     };
     let latest = thread::scope(|scope| {
         let threads = [scope.spawn(issue), scope.spawn(issue)];
