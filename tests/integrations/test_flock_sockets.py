@@ -51,18 +51,21 @@ def round_s(serve: Callable[[Any], tuple[str, int]]) -> float:
         return max(SHORTEST_ROUND_S, (time.monotonic() - start) / 4)
 
 
-def talk(
-    client: httpx.Client, services: list[str], rng: Random, round_s: float, until: Callable[[list[Any]], bool]
-) -> list[Any]:
-    """Let services call random others until their states fulfil a condition."""
+def states_of(client: httpx.Client, services: list[str]) -> list[Any]:
+    """The state of each service. These requests measure no offsets."""
+    return [client.get(f"http://{service}/state").json() for service in services]
+
+
+def talk(client: httpx.Client, services: list[str], rng: Random, round_s: float) -> list[Any]:
+    """Let services call random others until they agree. Returns their states."""
     deadline = time.monotonic() + PATIENCE_ROUNDS * round_s
     while True:
         for _ in range(4):
             for service in services:
                 other = rng.choice([name for name in services if name != service])
                 client.get(f"http://{service}/call?{other}").raise_for_status()
-        states = [client.get(f"http://{service}/state").json() for service in services]
-        if until(states):
+        states = states_of(client, services)
+        if agree(states):
             return states
         assert time.monotonic() < deadline, [(state["state"], state["voters"], state["counters"]) for state in states]
 
@@ -103,7 +106,7 @@ def test_services_in_one_process(serve: Callable[[Any], tuple[str, int]], rng: R
         for service in made:
             stack.enter_context(service.flock)
         services = ["{}:{}".format(*serve(service)) for service in made]
-        states = talk(client, services, rng, round_s, agree)
+        states = talk(client, services, rng, round_s)
         for state in states:
             # On a busy machine, one may have the drift limit of a synchronised member while another still joins.
             assert state["counters"]["flock_refused"] == 0
@@ -119,8 +122,8 @@ def test_services_in_different_processes(rng: Random, round_s: float) -> None:
             stack.enter_context(in_a_process(f"p{i}", *wrong, round_s))
             for i, wrong in enumerate(zip(OFFSETS_S, PPM, strict=True))
         ]
-        assert skew_us(talk(client, services, rng, round_s, lambda _: True)) > 300_000
-        talk(client, services, rng, round_s, agree)
+        assert skew_us(states_of(client, services)) > 300_000
+        talk(client, services, rng, round_s)
 
 
 def test_datagrams_and_headers_together(rng: Random, round_s: float) -> None:
