@@ -56,14 +56,16 @@ def shop(postgres_pair: tuple[str, str], replica: psycopg.Connection) -> Iterato
     names["replica"].dispose()
 
 
-def test_a_replica_returns_what_was_saved(shop: Recipe) -> None:
-    """With the position of the change, the replica returns it. Without, it returns an old price at least once."""
-    prices, without = list(range(1, 20)), []
-    for price in prices:
+def test_a_replica_returns_what_was_saved(shop: Recipe, replica: psycopg.Connection) -> None:
+    """With the position of the change, the replica returns it. Without, a replica that is behind returns the old price."""
+    for price in range(1, 19):
         after = shop["save"](7, price)
-        without.append(shop["load"](7, VersionVector())[0])
         assert shop["load"](7, after) == (price, after)
-    assert without != prices
+    replica.execute("SELECT pg_wal_replay_pause()")  # on a busy machine, its delay may be over before the next query
+    after = shop["save"](7, 19)
+    assert shop["load"](7, VersionVector())[0] == 18
+    replica.execute("SELECT pg_wal_replay_resume()")
+    assert shop["load"](7, after) == (19, after)
 
 
 def test_the_primary_answers_if_replay_is_paused(shop: Recipe, replica: psycopg.Connection) -> None:
@@ -137,9 +139,8 @@ def test_webhooks_in_any_order(
 
 def test_a_job_waits_for_another_consumer(broker: str, capsys: pytest.CaptureFixture[str]) -> None:
     """The job fails while the consumer has not committed the order, and runs when it has."""
-    names = recipe(
-        "order.md", "def mail_invoice", ("localhost:9092", broker), ("timeout=10", "timeout=TIMEOUT"), TIMEOUT=0.01
-    )
+    timeouts = [("timeout=10", "timeout=TIMEOUT"), ("timeout=5", "timeout=60")]
+    names = recipe("order.md", "def mail_invoice", ("localhost:9092", broker), *timeouts, TIMEOUT=0.01)
     names["place"](b"paper")
     after = names["place"](b"lamps")
     with pytest.raises(NotApplied) as late:
