@@ -379,6 +379,7 @@ def test_handlers_may_log(kind: str, where: str, logger: logging.Logger) -> None
     except ValueError:
         logger.exception("text")
     handler.flush()
+    handler.flush()  # the first one does not wait for records that the handlers log meanwhile
     first, second = (file.lines for file in files)
     assert first == second == sorted(first)
     assert sum(line.endswith("inner") for line in first) >= 1
@@ -551,7 +552,8 @@ SITUATIONS = {
     "QueueHandler": "tasks = queue.Queue(); logger.handlers[:] = [logging.handlers.QueueHandler(tasks)]\n"
     "listener = logging.handlers.QueueListener(tasks, *handlers); listener.start()\n"
     "configure(); log('queued'); listener.stop(); logger.handlers[:] = handlers",
-    "forked child of a Celery worker": "from celery import signals\nif os.fork() == 0: log('child'); "
+    # A fork does not wait for the remaining lines of its parent. Without ``flush``, those of the child could come first.
+    "forked child of a Celery worker": "from celery import signals\nbuffered.flush()\nif os.fork() == 0: log('child'); "
     "signals.worker_process_shutdown.send(None); os._exit(0)\nos.wait()",
     "uvicorn.run": "import uvicorn\nasync def app(scope, receive, send): pass\nuvicorn.Config(app, port=0).load()",
 }
