@@ -8,8 +8,8 @@ from typing import Any
 
 from celery import Celery
 
-#: A worker starts within seconds.
-TIMEOUT_S = 50
+#: A worker starts within seconds, and takes up to 50 times as long on a busy machine.
+TIMEOUT_S = 180
 
 
 def make_app(folder: Path) -> Celery:

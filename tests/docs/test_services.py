@@ -28,6 +28,8 @@ FOUND = [block for page in PAGES for block in blocks(page, page.read_text(encodi
 SERVICES = [(block, command) for block, command in pairwise(FOUND) if block.mode == "service"]
 CLIENTS = [(block, printed) for block, printed in pairwise(FOUND) if block.mode == "client"]
 PATIENCE_S = 60.0
+#: Servers close idle connections after 2 to 5 s. On a busy machine, a client may send its next request at that very moment.
+KEEP_ALIVE = {"uvicorn": "--timeout-keep-alive=600", "gunicorn": "--keep-alive=600"}
 
 
 @contextmanager
@@ -50,9 +52,10 @@ def served(block: Block, command: Block, folder: Path) -> Iterator[str]:
         address = "127.0.0.1:{1}".format(*listener.getsockname())
         code = code.replace("0.0.0.0:7700", "127.0.0.1:0").replace("localhost:8000", address)
         (folder / "orders.py").write_text(code, encoding="utf-8")
-        option = {"uvicorn": "--fd={}", "gunicorn": "--bind=fd://{}"}[command.code.split()[0]].format(listener.fileno())
+        program = command.code.split()[0]
+        option = {"uvicorn": "--fd={}", "gunicorn": "--bind=fd://{}"}[program].format(listener.fileno())
         server = subprocess.Popen(
-            [sys.executable, "-m", *shlex.split(command.code), option],
+            [sys.executable, "-m", *shlex.split(command.code), option, KEEP_ALIVE[program]],
             cwd=folder,
             env=environment(),
             pass_fds=[listener.fileno()],
@@ -73,7 +76,7 @@ def test_services(block: Block, command: Block, tmp_path: Path) -> None:
     if BACKEND == "pure" and re.search(r"Flock\(|Clock.open", block.code):
         pytest.skip("the pure-Python backend has no flocks and host pages")
     ahead = Clock(source=SkewedSource(0.004 if "Flock(" in block.code else 0.4))  # a flock sets a lower drift limit
-    with served(block, command, tmp_path) as address, httpx.Client(trust_env=False) as client:
+    with served(block, command, tmp_path) as address, httpx.Client(trust_env=False, timeout=PATIENCE_S) as client:
         for _ in range(3):
             sent = ahead.now()
             response = client.get(f"http://{address}/orders/7", headers={"flocktime": sent.to_hex()}).raise_for_status()
@@ -99,6 +102,6 @@ def test_the_live_page(tmp_path: Path) -> None:
     ((block, command),) = [(block, command) for block, command in SERVICES if "LivePage" in block.code]
     with ExitStack() as readers, served(block, command, tmp_path) as address:
         page = f"http://{address}/flocktime"
-        assert httpx.get(f"{page}/status", trust_env=False).json()["name"] == "orders"
-        response = readers.enter_context(httpx.stream("GET", f"{page}/events", trust_env=False))
+        assert httpx.get(f"{page}/status", trust_env=False, timeout=PATIENCE_S).json()["name"] == "orders"
+        response = readers.enter_context(httpx.stream("GET", f"{page}/events", trust_env=False, timeout=PATIENCE_S))
         assert next(line for line in response.iter_lines() if line.startswith("data: {")) == 'data: {"order": 7}'

@@ -20,6 +20,7 @@ import httpx
 import pytest
 
 from flocktime import BACKEND
+from tests.docs.test_services import KEEP_ALIVE
 
 CARTS = Path(__file__).parents[2] / "examples" / "carts"
 
@@ -69,7 +70,8 @@ class Service:
 
     def _start(self, url: str) -> None:
         app = "gateway:app" if url == self.gateway else "carts:app"
-        command = [sys.executable, "-m", "uvicorn", "--no-access-log", "--port", url.rpartition(":")[2], app]
+        port = url.rpartition(":")[2]
+        command = [sys.executable, "-m", "uvicorn", "--no-access-log", KEEP_ALIVE["uvicorn"], f"--port={port}", app]
         self._servers[url] = subprocess.Popen(
             command, cwd=CARTS, env=self._environment, stderr=subprocess.PIPE, text=True
         )

@@ -59,7 +59,7 @@ def test_a_solo_worker(caplog: pytest.LogCaptureFixture) -> None:
         return Timestamp.from_str(text.removesuffix(" reserved paper"))
 
     caplog.set_level("WARNING")  # also restores the level that the worker sets
-    with start_worker(app, pool="solo", perform_ping_check=False, loglevel="WARNING"):
+    with start_worker(app, pool="solo", perform_ping_check=False, loglevel="WARNING", shutdown_timeout=TIMEOUT_S):
         before_task_publish.receivers.clear()
         check_hostile_headers(names["clock"], send, caplog, without=["duplicate"])
         sender = Clock(source=SkewedSource(SERVER_BEHIND_S))

@@ -12,6 +12,8 @@ from pathlib import Path
 import httpx
 import pytest
 
+from tests.docs.test_services import KEEP_ALIVE
+
 pytestmark = pytest.mark.processes
 
 SHOP = Path(__file__).parents[2] / "examples" / "shop"
@@ -20,7 +22,7 @@ SHOP = Path(__file__).parents[2] / "examples" / "shop"
 def start(app: str, listener: socket.socket, log: Path, **environment: str) -> subprocess.Popen[str]:
     """Start a service on a socket that is already open, so that early requests wait for it."""
     return subprocess.Popen(
-        [sys.executable, "-m", "uvicorn", "--fd", str(listener.fileno()), f"{app}:app"],
+        [sys.executable, "-m", "uvicorn", "--fd", str(listener.fileno()), KEEP_ALIVE["uvicorn"], f"{app}:app"],
         cwd=SHOP,
         env={**os.environ, "LOG": str(log), **environment},
         pass_fds=[listener.fileno()],
@@ -49,6 +51,8 @@ def test_sorting_the_logs_is_causal_order(tmp_path: Path, orders_offset: str, st
             start("orders", orders, orders_log, CLOCK_OFFSET=orders_offset, STOCK_URL=stock_url),
         ]
         try:
+            # The orders wait only 5 s for the stock, which may take longer to start on a busy machine.
+            assert any("Uvicorn running" in line for line in services[0].stderr or ())
             for _ in range(3):
                 url = f"http://127.0.0.1:{orders.getsockname()[1]}/"
                 answer = httpx.post(url, content="three\nlamps", timeout=60, trust_env=False)
