@@ -8,8 +8,7 @@ import socket
 import sys
 import threading
 import tracemalloc
-from collections.abc import Iterator
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock
@@ -23,11 +22,14 @@ from flocktime import Clock, EventBuffer, Flock
 from flocktime.web import EventFeed, LivePage
 from flocktime.web import feed as module
 from flocktime.web.files import static_file
-from tests.servers import Server, served
+from tests.servers import PATIENCE_S, Server, served
 from tests.unit.flocks import until
 from tests.web.readers import Entry, parsed
 
 pytestmark = pytest.mark.processes
+
+#: Options of httpx, whose own timeout of five seconds is too short for a busy machine.
+CLIENT: dict[str, Any] = {"trust_env": False, "timeout": PATIENCE_S}
 
 
 @pytest.fixture(autouse=True)
@@ -39,7 +41,7 @@ def _short_silence(monkeypatch: pytest.MonkeyPatch) -> None:
 def receive(server: Server, after: str, last: int) -> list[Entry]:
     """Read 50 messages, or until the last event, and cut the connection."""
     headers = {"Last-Event-ID": after} if after else {}
-    with httpx.stream("GET", f"{server.url}/events", headers=headers, trust_env=False, timeout=30) as response:
+    with httpx.stream("GET", f"{server.url}/events", headers=headers, **CLIENT) as response:
         text = ""
         for part in response.iter_text():
             text += part
@@ -74,23 +76,24 @@ def test_cuts_and_restarts(replays: bool) -> None:
     assert all(any(gap["after"] < id <= gap["until"] for gap in gaps) for id in missing)
 
 
-@contextmanager
-def endless() -> Iterator[tuple[EventFeed, EventBuffer]]:
-    """A feed with more events than any reader can take, and the buffer that they have passed."""
-    buffer, feed, stop = EventBuffer(1000), EventFeed(capacity=1000), threading.Event()
+class Endless(EventFeed):
+    """A feed of the last 1,000 events, each of 1 kB, which always has more events for its reader.
 
-    def publish() -> None:
-        while not stop.wait(0.001):
-            buffer.push_many(["x" * 1000] * 100)
-            feed.publish(buffer.drain(), buffer.watermark)
+    A thread that publishes at its own pace would overtake a slow server, which then sends only gaps and fills no socket.
+    """
 
-    thread = threading.Thread(target=publish)
-    thread.start()
-    try:
-        yield feed, buffer
-    finally:
-        stop.set()
-        thread.join()
+    def __init__(self) -> None:
+        super().__init__(capacity=1000)
+        self._buffer, self._adding = EventBuffer(1000), threading.Lock()
+
+    def add(self, count: int) -> None:
+        with self._adding:
+            self._buffer.push_many(["x" * 1000] * count)
+            self.publish(self._buffer.drain(), self._buffer.watermark)
+
+    async def _next(self, after: bytes) -> tuple[bytes, bytes]:
+        self.add(3)  # as many as fit into a chunk
+        return await super()._next(after)
 
 
 def request_events(server: Server, reader: socket.socket, receive_buffer: int | None = None) -> None:
@@ -110,7 +113,7 @@ def are_stopped(server: Server, readers: int) -> bool:
 
 def test_a_reader_that_stops() -> None:
     """Of 50 MB, the server sends what fits into the sockets, at most 8 MB. When the reader goes on, it gets a gap."""
-    sent = 0
+    feed, sent = Endless(), 0
 
     async def counted(scope: Any, receive: Any, send: Any) -> None:
         async def count(message: Any) -> None:
@@ -120,9 +123,12 @@ def test_a_reader_that_stops() -> None:
 
         await LivePage(feed=feed)(scope, receive, count)
 
-    with endless() as (feed, buffer), served(counted) as server, socket.socket() as reader:
+    with served(counted) as server, socket.socket() as reader:
         request_events(server, reader)
-        until(lambda: are_stopped(server, 1) and buffer.stats().pushed > 50_000)
+        until(lambda: are_stopped(server, 1))
+        for _ in range(50):
+            feed.add(1000)
+        until(lambda: are_stopped(server, 1))
         assert 100_000 < sent < 8_000_000
         text = b""
         while b"event: gap" not in text[-200_000:]:
@@ -137,10 +143,10 @@ def test_a_reader_that_leaves() -> None:
     async def pass_on(request: Any, call_next: Any) -> Any:
         return await call_next(request)
 
-    with endless() as (feed, _), served(app) as server:
-        app.mount("/", LivePage(feed=feed))
+    with served(app, send_buffer=4096) as server:
+        app.mount("/", LivePage(feed=Endless()))
         with socket.socket() as reader:
-            request_events(server, reader)
+            request_events(server, reader, receive_buffer=4096)
             until(lambda: are_stopped(server, 1))
         until(lambda: not server.server_state.tasks)
 
@@ -189,7 +195,7 @@ def test_readers_that_stop_hold_no_events() -> None:
 )
 def test_refused_requests(path: str, headers: dict[str, str], status: int, text: str) -> None:
     """A foreign ``Host``, a malformed position and an unknown path are answered with the reason."""
-    with served(LivePage(feed=EventFeed())) as server, httpx.Client(base_url=server.url, trust_env=False) as client:
+    with served(LivePage(feed=EventFeed())) as server, httpx.Client(base_url=server.url, **CLIENT) as client:
         response = client.get(path, headers=headers)
         assert (response.status_code, text in response.text) == (status, True)
         assert client.post("/events").status_code == 405
@@ -209,7 +215,7 @@ def test_a_cookie_for_one_reader() -> None:
 
     with served(with_cookie) as server:
         for _ in range(2):
-            with httpx.stream("GET", f"{server.url}/events", trust_env=False) as response:
+            with httpx.stream("GET", f"{server.url}/events", **CLIENT) as response:
                 assert response.headers.get_list("Set-Cookie") == ["session=1"]
 
 
@@ -219,7 +225,7 @@ def test_nothing_compresses_the_events() -> None:
     feed.publish([(Clock().now(), "first")])
     with (
         served(LivePage(feed=feed)) as server,
-        httpx.stream("GET", f"{server.url}/events", trust_env=False) as response,
+        httpx.stream("GET", f"{server.url}/events", **CLIENT) as response,
     ):
         assert response.headers["Content-Encoding"] == ""
         assert "no-transform" in response.headers["Cache-Control"]
@@ -230,7 +236,7 @@ def test_hosts_of_a_proxy() -> None:
     """The page serves requests for these names too. A single text instead of a list is an error, as is a page of nothing."""
     feed = EventFeed()
     with served(LivePage(feed=feed, hosts=["example.org"])) as server:
-        response = httpx.get(f"{server.url}/status", headers={"Host": "example.org"}, trust_env=False)
+        response = httpx.get(f"{server.url}/status", headers={"Host": "example.org"}, **CLIENT)
         assert response.json() == {"feed": True}
     with pytest.raises(TypeError, match=r"write \['example.org'\]"):
         LivePage(feed=feed, hosts="example.org")
@@ -244,7 +250,7 @@ def test_mounted_below_a_path() -> None:
         app = FastAPI()
         app.mount("/admin/flocktime", LivePage(flock, EventFeed()))
         server = stack.enter_context(served(app))
-        client = stack.enter_context(httpx.Client(base_url=server.url, trust_env=False, follow_redirects=True))
+        client = stack.enter_context(httpx.Client(base_url=server.url, follow_redirects=True, **CLIENT))
         assert client.get("/admin/flocktime").content == static_file("").body  # type: ignore[union-attr]
         status = client.get("/admin/flocktime/status").json()
         assert (status["name"], status["feed"]) == ("orders", True)
