@@ -13,7 +13,7 @@ from flocktime.cli.node.server import StatusServer
 from flocktime.cli.tcp import Address
 from flocktime.flock import Flock
 from tests.support import needs_compiled_backend
-from tests.unit.flocks import TIMEOUT_S, flocks, introduce, together
+from tests.unit.flocks import TIMEOUT_S, flocks, introduce, together, until
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
@@ -63,6 +63,12 @@ BROKEN = """
 """
 
 
+@pytest.fixture(autouse=True)
+def _long_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On a busy machine, a request may take longer than a node allows. The browser would report an error."""
+    monkeypatch.setattr("flocktime.cli.node.server.TIMEOUT_S", TIMEOUT_S)
+
+
 @contextmanager
 def served(member: Flock) -> Iterator[str]:
     """The address of a member's page."""
@@ -85,6 +91,7 @@ def opened(browser: Browser, url: str, **options: Any) -> Iterator[Page]:
             problems.append(request.url)
 
     with browser.new_context(**options) as context:
+        context.set_default_timeout(120_000)  # a busy machine needs long for thousands of events
         page = context.new_page()
         page.on("request", check)
         page.on("pageerror", lambda error: problems.append(str(error)))
@@ -98,7 +105,8 @@ def opened(browser: Browser, url: str, **options: Any) -> Iterator[Page]:
 def shows(page: Page, title: str) -> None:
     """Wait for a headline, which is the title too."""
     page.get_by_role("heading", name=title, exact=True).wait_for(timeout=TIMEOUT_S * 1000)
-    assert page.title() == title.replace(" h ahead", "\xa0h ahead")
+    # On a busy machine, the verdict may change for a moment between the two reads.
+    until(lambda: page.title() == title.replace(" h ahead", "\xa0h ahead"))
 
 
 def test_each_page_names_the_wrong_clock(browser: Browser) -> None:

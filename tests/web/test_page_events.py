@@ -22,9 +22,20 @@ if TYPE_CHECKING:
 
 pytestmark = pytest.mark.processes
 
+#: The rows of the two tables.
+WINDOWS, EVENTS = "#events table:first-of-type tr", "#events table:last-of-type tr"
+
+
+def of_each(page: Page, selector: str, function: str) -> list[str]:
+    """The results of a JavaScript function for all elements that match a CSS selector.
+
+    A locator finds elements and reads them in two steps. A redraw in between removes them, and then they have no layout.
+    """
+    return list(page.evaluate(f"selector => [...document.querySelectorAll(selector)].map({function})", selector))
+
 
 def texts(page: Page, selector: str) -> list[str]:
-    return [" ".join(text.split()) for text in page.locator(selector).all_inner_texts()]
+    return [" ".join(text.split()) for text in of_each(page, selector, "element => element.innerText")]
 
 
 def test_events_and_corrections(browser: Browser) -> None:
@@ -48,15 +59,15 @@ def test_events_and_corrections(browser: Browser) -> None:
             "Stream windows",
             "Events in timestamp order",
         ]
-        assert texts(page, "#events table >> nth=0 >> tr") == [f"{MARKUP} requests 1 0"]
+        assert texts(page, WINDOWS) == [f"{MARKUP} requests 1 0"]
         page.get_by_text("Complete up to").wait_for()
         publish({"at": 2, "received": 71, "path": MARKUP}, {"at": 200, "received": 3, "path": "/lost"})
         page.get_by_text("0, corrected").wait_for()
-        assert texts(page, "#events table >> nth=0 >> tr") == [f"{MARKUP} requests 2 0, corrected"]
+        assert texts(page, WINDOWS) == [f"{MARKUP} requests 2 0, corrected"]
         page.get_by_text("Missing in its window (future): at 200, received 3, path /lost").wait_for()
         page.get_by_role("searchbox").fill("CART")
         page.get_by_text("path /lost").first.wait_for(state="detached")
-        assert len(texts(page, "#events table >> nth=1 >> tr")) == 1
+        assert len(texts(page, EVENTS)) == 1
 
 
 def counted(keys: Iterable[object]) -> EventFeed:
@@ -76,7 +87,7 @@ def test_large_numbers_keep_their_digits(browser: Browser) -> None:
     feed.publish([(Clock().now(), [number, -number, 2**200]), *run.feed([record]), *run.finish()])
     with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
         page.get_by_text(f"[{number}, -{number}, {2**200}]").wait_for()
-        assert texts(page, "#events table >> nth=0 >> tr") == [f"latest {number} 1700000000000000000"]
+        assert texts(page, WINDOWS) == [f"latest {number} 1700000000000000000"]
 
 
 def test_a_text_keeps_its_direction(browser: Browser) -> None:
@@ -88,7 +99,7 @@ def test_a_text_keeps_its_direction(browser: Browser) -> None:
         [(clock.now(), [name, 12349, "end"]) for name in names] + [(clock.now(), {name: 12349}) for name in names]
     )
     with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
-        page.get_by_text("end]").nth(len(names) - 1).wait_for()
+        page.locator(EVENTS).nth(2 * len(names) - 1).wait_for()
         order = """cell => {
           const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT), range = document.createRange(), found = [];
           for (let text; (text = texts.nextNode()); ) {
@@ -100,7 +111,7 @@ def test_a_text_keeps_its_direction(browser: Browser) -> None:
           }
           return found.sort((one, other) => one[0] - other[0] || one[1] - other[1]).map(([, , letter]) => letter).join("");
         }"""
-        rows = [cell.evaluate(order) for cell in page.locator("#events .event td:last-child").all()]
+        rows = of_each(page, "#events .event td:last-child", order)
         assert len(rows) == 2 * len(names)
         assert all(row.endswith(", 12349, end]") for row in rows[: len(names)])
         assert all(row.endswith(" 12349") for row in rows[len(names) :])
@@ -118,9 +129,10 @@ def test_each_key_has_its_own_rows(browser: Browser) -> None:
     ]
     keys = [key for group in groups for number, key in enumerate(group, 1) for _ in range(number)]
     with served(LivePage(feed=counted(keys))) as server, opened(browser, f"{server.url}/") as page:
+        page.locator(WINDOWS).nth(9).wait_for()  # the page may be drawn before all chunks have arrived
         assert sorted(texts(page, "#events td:nth-child(3)")) == ["1"] * 5 + ["2"] * 5
         assert page.get_by_text('"7" requests').count() == 1
-        assert len(set(texts(page, "#events table >> nth=0 >> td:first-child"))) == len(set(keys))
+        assert len(set(texts(page, f"{WINDOWS} td:first-child"))) == len(set(keys))
 
 
 @pytest.mark.parametrize(
@@ -134,8 +146,8 @@ def test_each_key_has_its_own_rows(browser: Browser) -> None:
 def test_each_key_has_its_own_label(keys: list[object], browser: Browser) -> None:
     """A reader can tell all rows apart, whatever the types of their keys, also within tuples."""
     with served(LivePage(feed=counted(keys))) as server, opened(browser, f"{server.url}/") as page:
-        page.locator("#events table >> nth=0 >> tr").nth(len(keys) - 1).wait_for()
-        assert len(set(texts(page, "#events table >> nth=0 >> td:first-child"))) == len(keys)
+        page.locator(WINDOWS).nth(len(keys) - 1).wait_for()
+        assert len(set(texts(page, f"{WINDOWS} td:first-child"))) == len(keys)
 
 
 @pytest.mark.parametrize("count", [30, 3000, 9000])
@@ -146,7 +158,7 @@ def test_the_busiest_keys_are_visible(browser: Browser, count: int) -> None:
     with served(LivePage(feed=counted([*keys, busiest]))) as server, opened(browser, f"{server.url}/") as page:
         page.get_by_text("more rows have smaller results").wait_for()
         page.get_by_text(f"{busiest} requests").wait_for()
-        assert len(texts(page, "#events table >> nth=0 >> tr")) == 20
+        assert len(texts(page, WINDOWS)) == 20
         page.get_by_text("10 more rows" if count == 30 else "2980 more rows" if count == 3000 else "Keys").wait_for()
         assert page.get_by_text("are missing").count() == (count > 4000)
         if count < 4000:
@@ -200,7 +212,7 @@ def test_a_hidden_page_has_no_connection(browser: Browser) -> None:
         publish("second")
         show(page, is_visible=True)
         page.get_by_text("second").wait_for()
-        assert [row.split()[1] for row in texts(page, "#events table >> nth=1 >> tr")] == ["first", "second"]
+        assert [row.split()[1] for row in texts(page, EVENTS)] == ["first", "second"]
 
 
 def test_an_open_page_does_not_grow(browser: Browser, campaign: bool) -> None:
@@ -223,7 +235,10 @@ def test_an_open_page_does_not_grow(browser: Browser, campaign: bool) -> None:
         for note in [""] * (90 if campaign else 2) + ["x" * 60_000]:
             last = publish(300 if note else 4000, note)
             page.get_by_text(last).wait_for()
+            # The tables stand still under the pointer. Each redraw after the collection would add garbage to the count.
+            page.locator("#events tbody").last.hover()
             tools.send("HeapProfiler.collectGarbage")
             metrics = {each["name"]: each["value"] for each in tools.send("Performance.getMetrics")["metrics"]}
             assert metrics["JSHeapUsedSize"] < 10_000_000
             assert metrics["Nodes"] < 1500
+            page.mouse.move(0, 0)
