@@ -193,7 +193,7 @@ def test_a_real_page(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     path = tmp_path / "page"
     clock = Clock.open(path, lease=60.0)
     timestamp = clock.now()
-    with Flock("127.0.0.1:0", page=path):  # rounds of a second, so that none of them is late
+    with Flock("127.0.0.1:0", page=path, round=60):  # long rounds, so that none of them is late
         assert main(["inspect", "--json", str(path)]) == 0
         shown = json.loads(capsys.readouterr().out)
         page = clock.page

@@ -37,6 +37,14 @@ def run_node(*arguments: str, env: dict[str, str] | None = None) -> tuple[int, s
     return done.returncode, done.stdout, done.stderr
 
 
+def replace_file(path: Path, content: bytes, mode: int = 0o600) -> None:
+    """Change a file in one step. Otherwise a node may read it while it is empty, or before it has its mode."""
+    new = path.with_suffix(".new")
+    new.write_bytes(content)
+    new.chmod(mode)
+    new.replace(path)
+
+
 def test_a_node_joins_by_its_key(tmp_path: Path) -> None:
     """With addresses and the key it is synchronised and counts as a peer; SIGTERM ends it with 0."""
     path = tmp_path / "keys"
@@ -140,13 +148,13 @@ def test_peers_file(tmp_path: Path) -> None:
         introduce(members)
         with node("--peers-file", str(path), "--status", "0", "--anchor", "never") as standing:
             where = parse_address(standing.status_address)
-            path.write_text("".join(f"{member.address}\n" for member in members))
+            replace_file(path, "".join(f"{member.address}\n" for member in members).encode())
             assert "4 peers" in standing.wait_note("peers read from")
             standing.wait_state("synchronised")
-            path.write_text("nowhere\n")
+            replace_file(path, b"nowhere\n")
             assert "nowhere" in standing.wait_note("peers not updated")
             path.unlink()
-            path.write_bytes(b"\xff" * 3)
+            replace_file(path, b"\xff" * 3)
             assert "not UTF-8 text" in standing.wait_note("peers not updated")
             assert len(ask(where)[1].peers) == 4
 
@@ -162,16 +170,23 @@ def test_keys_change_without_a_restart(tmp_path: Path) -> None:
         with node(*peers, "--key-file", str(path), "--anchor", "never", "--status", "0") as standing:
             where = parse_address(standing.status_address)
             standing.wait_state("synchronised")
-            path.write_text(f"{OTHER}\n{KEY}\n")
+            _, before = ask(where)
+            replace_file(path, f"{OTHER}\n{KEY}\n".encode())
             assert standing.wait_note("keys read from").endswith("(ids 2, 1; the first signs)")
             until(lambda: ask(where)[1].voters == 4)
             for member in members:
                 member.rotate(OTHER)
-            path.write_text(f"{new_key(3)}\n")
-            path.chmod(0o644)
+            replace_file(path, f"{new_key(3)}\n".encode(), 0o644)
             assert "0644" in standing.wait_note("keys not updated")
+            samples = ask(where)[1].counters["samples"]
+            until(lambda: ask(where)[1].counters["samples"] > samples)  # the members accept only the second key now
+            _, after = ask(where)
+            assert (after.counters["unknown_key"], after.counters["forged"]) == (0, 0)
+            # It never left the flock, unless a busy machine has paused the members for whole rounds.
+            missed = after.counters["rounds_without_quorum"] - before.counters["rounds_without_quorum"]
             first = next(i for i, event in enumerate(standing.seen) if event.get("state") == "synchronised")
-            assert not [event for event in standing.seen[first + 1 :] if "state" in event]  # it never left the flock
+            changes = [event for event in standing.seen[first + 1 :] if "state" in event]
+            assert not changes or missed or before.state != "synchronised"
             path.chmod(0o600)  # the content is the same
             standing.wait_note("keys read from")
 

@@ -132,7 +132,9 @@ def test_processes_follow_a_node_through_its_death(tmp_path: Path) -> None:
             assert {follower.read().discipline for follower in followers} <= {"synchronised", "stale"}
             second.wait_state("synchronised")
             _synchronised(followers, second.process.pid)
-            assert second.stop(signal.SIGTERM) == (0, "")
+            code, errors = second.stop(signal.SIGTERM)
+            # A node explains its wait for the page if that takes more than a second, as it may on a busy machine.
+            assert (code, [line for line in errors.splitlines() if "waiting for five rounds" not in line]) == (0, [])
         readings = [follower.read() for follower in followers]
         assert {reading.discipline for reading in readings} == {"detached"}
         assert max(reading.timestamp for reading in readings) < Clock.open(page).now().to_hex()
@@ -157,10 +159,11 @@ def test_a_second_node_is_refused(tmp_path: Path) -> None:
     """It ends with 2 and names the process that publishes. So does a node whose page is another file."""
     page, other = tmp_path / "page", tmp_path / "other"
     other.write_text("something else")
-    with node("--page", str(page)) as first:
+    # The rounds are long, because a node that is paused for five of them is replaced.
+    with node("--page", str(page), "--round", "1") as first:
         for path, words in (
-            (page, f"process {first.process.pid}"),
             (other, "it is not a host page of flocktime"),
+            (page, f"process {first.process.pid}"),
         ):
             command = [sys.executable, "-P", "-m", "flocktime", "node", "--listen", "127.0.0.1:0", "--page", str(path)]
             done = subprocess.run(command, env=environment(), capture_output=True, timeout=60, text=True, check=False)

@@ -14,8 +14,15 @@ import pytest
 
 from flocktime.cli.node import server as module
 from flocktime.cli.node.server import StatusServer
-from flocktime.cli.tcp import Address
+from flocktime.cli.tcp import Address, DeadlineReader
+from flocktime.events.waiting import Deadline
 from flocktime.flock import Flock, FlockStatus
+
+
+@pytest.fixture(autouse=True)
+def _long_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A request times out only where a test wants that, also on a busy machine."""
+    monkeypatch.setattr(module, "TIMEOUT_S", 60.0)
 
 
 @pytest.fixture
@@ -125,8 +132,10 @@ def test_slow_requests_time_out(
     served: Address, monkeypatch: pytest.MonkeyPatch, capfd: pytest.CaptureFixture[str]
 ) -> None:
     """The timeout covers the whole request, however steadily single bytes arrive."""
-    monkeypatch.setattr(module, "TIMEOUT_S", 0.2)
-    with socket.create_connection(served, timeout=10) as slow:
+    with monkeypatch.context() as patch, socket.socket() as slow:
+        patch.setattr(module, "TIMEOUT_S", 0.2)
+        slow.settimeout(10)
+        slow.connect(served)
         began_s = time.monotonic()
         pause = threading.Event()
         with pytest.raises(ConnectionError):
@@ -138,17 +147,27 @@ def test_slow_requests_time_out(
     assert capfd.readouterr().err == ""
 
 
-def test_idle_connections(served: Address, monkeypatch: pytest.MonkeyPatch) -> None:
+def test_idle_connections(served: Address) -> None:
     """A browser may keep connections open that it does not use yet. Other requests are answered meanwhile."""
-    monkeypatch.setattr(module, "TIMEOUT_S", 60.0)
     with socket.create_connection(served), socket.create_connection(served):
         assert get(served, "/status")[0] == 200
 
 
 def test_more_connections_than_threads(served: Address, monkeypatch: pytest.MonkeyPatch) -> None:
     """Requests beyond the limit wait until others are done or have timed out."""
-    monkeypatch.setattr(module, "TIMEOUT_S", 0.05)
-    idle = [socket.create_connection(served) for _ in range(3 * module._MOST_REQUESTS)]
+    idle = [socket.socket() for _ in range(3 * module._MOST_REQUESTS)]
+    for each in idle:
+        each.bind(("127.0.0.1", 0))
+    addresses = {each.getsockname() for each in idle}
+
+    def reader(connection: socket.socket, deadline: Deadline, most_bytes: int) -> DeadlineReader:
+        """Only idle connections have a short timeout. On a busy machine, the real request would miss it too."""
+        is_idle = connection.getpeername() in addresses
+        return DeadlineReader(connection, Deadline(0.05) if is_idle else deadline, most_bytes)
+
+    monkeypatch.setattr(module, "DeadlineReader", reader)
+    for each in idle:
+        each.connect(served)
     assert get(served, "/status")[0] == 200
     for each in idle:
         each.close()
