@@ -64,6 +64,16 @@ def test_a_slow_reader_gets_a_gap() -> None:
     assert values(read(feed)) == list(range(90, 100))
 
 
+def test_a_slow_reader_gets_events_between_its_gaps() -> None:
+    """If the oldest events are dropped between any two reads, each read still has events."""
+    feed, events = EventFeed(capacity=10), numbered(101)
+    position = events[0][0].to_hex().encode()
+    for end in range(21, 102, 20):
+        feed.publish(events[end - 20 : end])
+        messages, position = asyncio.run(feed._next(position))
+        assert values(parsed(messages.decode())) == ["gap", *range(end - 10, end)]
+
+
 def test_a_restart() -> None:
     """A reader gets a gap after a restart, unless the service publishes its log again."""
     events = numbered(20)

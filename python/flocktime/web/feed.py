@@ -210,16 +210,20 @@ class EventFeed:
         if not self._latest:
             return None
         after = after or self._floor
-        first = last = bisect_right(self._messages, after, key=id_of)
+        first = bisect_right(self._messages, after, key=id_of)
         is_passed = isinstance(after, _Ahead) and after <= self._latest
         is_here = first > 0 and id_of(self._messages[first - 1]) == after
+        missed = b""
         if (is_passed and not is_here) or not self._floor <= after <= self._reachable():
-            return gap(after, self._floor), self._floor
-        size = 0
+            # The oldest events go with the gap. They may be dropped before the next read, which would be a gap again.
+            missed, first = gap(after, self._floor), 0
+        last, size = first, len(missed)
         while last < len(self._messages) and (last == first or size + len(self._messages[last]) <= CHUNK):
             size += len(self._messages[last])
             last += 1
-        return (b"".join(self._messages[first:last]), id_of(self._messages[last - 1])) if last > first else None
+        if last == first:
+            return (missed, self._floor) if missed else None
+        return missed + b"".join(self._messages[first:last]), id_of(self._messages[last - 1])
 
     def _reachable(self) -> bytes:
         """The last position that a replica may have issued already. One beyond it comes from a clock that was set back."""
