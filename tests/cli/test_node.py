@@ -186,7 +186,8 @@ def test_keys_change_without_a_restart(tmp_path: Path) -> None:
             missed = after.counters["rounds_without_quorum"] - before.counters["rounds_without_quorum"]
             first = next(i for i, event in enumerate(standing.seen) if event.get("state") == "synchronised")
             changes = [event for event in standing.seen[first + 1 :] if "state" in event]
-            assert not changes or missed or before.state != "synchronised"
+            assert not changes or missed > 0 or before.state != "synchronised"
+            assert (after.node, after.origin) == (before.node, before.origin)  # it was not started again
             path.chmod(0o600)  # the content is the same
             standing.wait_note("keys read from")
 
