@@ -143,13 +143,17 @@ class TestCluster:
         return float(sample["error_ns"] + change * sample["late_ns"])
 
     def instants(
-        self, seconds: float, every_s: float, rng: random.Random, names: Sequence[str] | None = None
+        self, seconds: float, every_s: float, rng: random.Random, names: Sequence[str] | None = None, least: int = 1
     ) -> Iterator[Instant]:
-        """Sample all clocks for this time, at irregular intervals so that samples do not coincide with rounds."""
+        """Sample all clocks for this time, at irregular intervals so that samples do not coincide with rounds.
+
+        If the machine is too busy for ``least`` samples in this time, sampling takes longer.
+        """
         self.sample(names)  # the first slopes, to which those of later samples are compared
-        end = time.monotonic() + seconds
-        while (now := time.monotonic()) < end:
+        end, taken = time.monotonic() + seconds, 0
+        while (now := time.monotonic()) < end or taken < least:
             yield self.sample(names)
+            taken += 1
             pause(min(end, now + every_s * rng.uniform(0.5, 1.5)) - time.monotonic())
 
     def wait_for(

@@ -56,6 +56,10 @@ class Compared:
         return whole
 
     @property
+    def least_comparisons(self) -> int:
+        return max(1, int(MIN_COMPARISONS * self.seconds / EVERY_S))
+
+    @property
     def left_out_percent(self) -> float:
         """Pairs with a member that was not synchronised. NaN without a comparison, which meets no bar."""
         whole = self.pairs * len(self.errors_ns)
@@ -67,15 +71,14 @@ class Compared:
 
     def add_to(self, table: Table, where: str = "", most_left_out: float = MAX_LEFT_OUT_PERCENT) -> None:
         """Add the numbers of pairs that were compared and left out, with their bars."""
-        least = max(1, int(MIN_COMPARISONS * self.seconds / EVERY_S)) * self.pairs
-        table.add(f"{where}pairs compared", len(self.ns), "", least=least)
+        table.add(f"{where}pairs compared", len(self.ns), "", least=self.least_comparisons * self.pairs)
         table.add(f"{where}pairs left out, not synchronised", self.left_out_percent, "%", most=most_left_out)
 
 
 def compare(cluster: TestCluster, seconds: float, rng: random.Random) -> Compared:
     """Compare all members at irregular instants for this time."""
     found = Compared.of(len(cluster.members), seconds)
-    for instant in cluster.instants(seconds, EVERY_S, rng):
+    for instant in cluster.instants(seconds, EVERY_S, rng, least=found.least_comparisons):
         found.add(instant)
     return found
 

@@ -231,7 +231,7 @@ def test_attackers_cannot_advance_the_epoch(cluster: tuple[list[Member], Shell])
         assert counters["accepted"] == 0
         assert counters["unproven"] + counters["replayed"] == counters["received"]
         assert elsewhere.clock.epoch == 0
-    assert [member.now().epoch for member in members] == [1] * 5
+    until(lambda: [member.now().epoch for member in members] == [1] * 5)  # a paused member learns of epoch 1 later
 
 
 def _recorded(member: Member, others: list[str]) -> list[bytes]:
