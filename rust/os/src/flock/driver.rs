@@ -130,12 +130,11 @@ impl Driver {
             shared.io.replaced_by.store(replaced.by, Ordering::Relaxed);
             self.page = None;
         }
-        drop(core); // only now, so that no report shows a state that the clocks do not follow yet
-        let now_ns = shared.base.raw_ns();
         if let Some(wrong) = wrong {
             shared.transitions.note(state, wrong);
         }
-        Ok((now_ns, due_ns))
+        drop(core); // only now, so that no report shows a state that the clocks or the transitions do not have yet
+        Ok((shared.base.raw_ns(), due_ns))
     }
 
     /// Waits until something is due, the socket is readable (then it returns true), or the waker is used.

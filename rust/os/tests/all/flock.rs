@@ -4,10 +4,11 @@ use std::collections::BTreeSet;
 use std::net::SocketAddr;
 use std::sync::mpsc::{Sender, channel};
 use std::sync::{Arc, Mutex};
-use std::time::Duration;
+use std::thread;
+use std::time::{Duration, Instant};
 
 use crate::flocks::*;
-use flocktime_core::{OsSource, SteeredSource, TimeSource, Timestamp};
+use flocktime_core::{OsSource, SourceFailed, SteeredSource, TimeSource, Timestamp};
 use flocktime_flock::MAX_PEERS;
 use flocktime_flock::correction::State;
 use flocktime_flock::keyring::Keyring;
@@ -56,6 +57,37 @@ fn transitions_are_numbered() {
         assert!(all.last().is_some_and(|latest| latest.serial >= last.serial));
         assert_eq!(member.wait_state(last.serial + 100, Duration::from_millis(1)), []);
     }
+}
+
+/// The OS clock. Each reading of the oscillator pauses the thread of a member, as a busy machine may.
+struct Pausing;
+
+impl TimeSource for Pausing {
+    fn wall_ns(&self) -> Result<i64, SourceFailed> {
+        OsSource.wall_ns()
+    }
+
+    fn monotonic_ns(&self) -> u64 {
+        let ns = OsSource.monotonic_ns();
+        if thread::current().name() == Some("flocktime-flock") {
+            thread::sleep(Duration::from_millis(1));
+        }
+        ns
+    }
+}
+
+/// A state that a report has shown is among the transitions. So a callback that is added then gets no earlier state first.
+#[test]
+fn transitions_are_not_behind_reports() {
+    let others: Vec<_> = (1..=3).map(|node| start(config(node, &skewed(0, 0.0)))).collect();
+    let member = start(MemberConfig { base: Some(Arc::new(Pausing)), ..config(4, &skewed(0, 0.0)) });
+    set_peers(&member, &others.iter().map(address).collect::<Vec<_>>());
+    let began = Instant::now();
+    while member.report().flock.expect("it runs").state == State::Alone {
+        assert!(began.elapsed() < TIMEOUT, "it stays alone");
+        thread::sleep(Duration::from_micros(50)); // `until` would miss the moment
+    }
+    assert!(member.wait_state(0, Duration::ZERO).iter().any(|transition| transition.state != State::Alone));
 }
 
 /// Members synchronise over IPv6. A member that listens on both families reports IPv4 peers by their IPv4 address.
