@@ -13,7 +13,7 @@ use crate::settings::{AnchorPolicy, Settings};
 /// An estimate that was passed on more often is not used.
 const MAX_HOPS: u8 = 8;
 /// The largest drift of an oscillator.
-const DRIFT: f64 = DRIFT_PPB as f64 / 1e9;
+pub(crate) const DRIFT: f64 = DRIFT_PPB as f64 / 1e9;
 /// An estimate is sent at most so many rounds after it was made.
 const AGE_ROUNDS: f64 = 2.0;
 /// The filter's error of a measured offset covers two standard errors of the rate. An error bound needs more.

@@ -9,6 +9,7 @@ use crate::host::Host;
 use crate::packet::{self, Echo, Kind, MAX_SIZE, Packet, Refusal};
 use crate::peer::Route;
 use crate::peers::Proof;
+use crate::utc::DRIFT;
 
 /// Why a header was not accepted, or cannot be replied to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -117,7 +118,8 @@ impl Machine {
         let &(_, received_ns) = arrival.ok_or(HeaderRefusal::NotReceived)?;
         Ok(self.peers.oscillator_of(&packet, received_ns).map(|oscillator| {
             let arrived_ns = received_ns.wrapping_add_signed(oscillator.offset_ns); // on the sender's oscillator
-            Measured { ns: arrived_ns.wrapping_sub(packet.tx_h_ns) as i64 as f64, error_ns: oscillator.error_ns }
+            let ns = arrived_ns.wrapping_sub(packet.tx_h_ns) as i64 as f64;
+            Measured { ns, error_ns: oscillator.error_ns + ns.abs() * DRIFT } // that oscillator may be fast or slow
         }))
     }
 

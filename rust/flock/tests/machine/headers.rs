@@ -277,8 +277,29 @@ fn messages_are_timed() {
         accept(&mut cluster, 1, &text).unwrap();
         let measured = transit(&cluster, &text).unwrap().unwrap();
         let wrong_ns = (measured.ns - (cluster.now_ns() - sent_ns) as f64).abs();
-        assert!(wrong_ns <= measured.error_ns && measured.error_ns < 1e6, "{delay_ns} ns: {measured:?}");
+        let most_ns = 1e6 + 200e-6 * f64::from(delay_ns); // and the drift of the sender's oscillator
+        assert!(wrong_ns <= measured.error_ns && measured.error_ns < most_ns, "{delay_ns} ns: {measured:?}");
     }
+}
+
+/// The sender's oscillator counts the delay. The error covers its rate, however well the offset is known.
+#[test]
+fn a_long_delay_is_timed_by_a_fast_oscillator() {
+    let mut cluster = services(245);
+    cluster.members[0].host.ppm.set(100.0);
+    let talk = |cluster: &mut TestCluster| {
+        for _ in 0..200 {
+            cluster.run(0.1);
+            call(cluster, 0, 1, "server");
+        }
+    };
+    talk(&mut cluster);
+    let (text, sent_ns) = (header(&mut cluster, 0, "queue"), cluster.now_ns());
+    talk(&mut cluster);
+    accept(&mut cluster, 1, &text).unwrap();
+    let measured = cluster.members[1].machine.transit(&text).unwrap().unwrap();
+    let wrong_ns = measured.ns - (cluster.now_ns() - sent_ns) as f64;
+    assert!(1e6 < wrong_ns && wrong_ns <= measured.error_ns, "{wrong_ns} ns: {measured:?}");
 }
 
 /// Sends a header of an attacker with a wrong time to member 1, and returns the nonce in the response.
