@@ -21,9 +21,7 @@ import os
 import re
 import subprocess
 import sys
-import time
 from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from pathlib import Path
 from types import CodeType
@@ -34,6 +32,7 @@ from tools.absolute_links import README, absolute
 
 import flocktime
 from tests.support import ROOT, environment
+from tests.unit.flocks import until
 
 FENCE = re.compile(r"^(?P<indent> *)```(?P<language>\w*)(?: +(?P<mode>\w+))? *$")
 ELSEWHERE = {"service", "client", "skip"}
@@ -41,7 +40,6 @@ MODES = {None, "test", "program", "file", "compiled", *ELSEWHERE}
 TIMESTAMP = re.compile(r"\d{5}_[\d-]{10}T[\d:.]{15}Z_\d{4}_[\da-f]{12}")
 #: Such a block asserts that a running flock has a quorum. That is missing while the thread of one of its peers is paused.
 READS_STATUS = "status = flock.status()\n"
-PATIENCE_S = 60.0
 DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").glob("*.md"))]
 
 
@@ -94,20 +92,18 @@ def run(block: Block, namespace: dict[str, Any], folder: Path) -> None:
         # Blank lines in front: what goes wrong is reported with the line of the document.
         code = compile("\n" * (block.line - 1) + block.code, str(block.path), "exec", dont_inherit=True)
         if block.code.startswith(READS_STATUS):
-            _wait_until_it_holds(code, namespace)
+            until(lambda: _holds(code, namespace))
         else:
             exec(code, namespace)
 
 
-def _wait_until_it_holds(code: CodeType, namespace: dict[str, Any]) -> None:
-    """Wait until the assertions of code that changes nothing are all true at once."""
-    deadline_s = time.monotonic() + PATIENCE_S
-    while time.monotonic() < deadline_s:
-        with suppress(AssertionError):
-            exec(code, namespace)
-            return
-        time.sleep(0.01)
-    exec(code, namespace)
+def _holds(code: CodeType, namespace: dict[str, Any]) -> bool:
+    """Whether the assertions of code that changes nothing are all true at once."""
+    try:
+        exec(code, namespace)
+    except AssertionError:
+        return False
+    return True
 
 
 def run_commands(block: Block, folder: Path) -> None:
