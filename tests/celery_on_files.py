@@ -7,6 +7,7 @@ from pathlib import Path
 from typing import Any
 
 from celery import Celery
+from celery.signals import after_task_publish
 
 #: A worker starts within seconds, and takes up to 50 times as long on a busy machine.
 TIMEOUT_S = 180
@@ -14,20 +15,27 @@ TIMEOUT_S = 180
 
 def make_app(folder: Path) -> Celery:
     """An application whose processes share a folder."""
-    messages, results, control = (folder / name for name in ("messages", "results", "control"))
-    for each in (messages, results, control):
+    outbox, messages, results, control = (folder / name for name in ("outbox", "messages", "results", "control"))
+    for each in (outbox, messages, results, control):
         each.mkdir(exist_ok=True)
+
+    @after_task_publish.connect(weak=False)
+    def deliver(**_: object) -> None:
+        """The transport creates a file before it writes the message, so a worker could read an empty one."""
+        for path in sorted(outbox.iterdir()):
+            path.rename(messages / path.name)
+
     app = Celery("tests")
     app.conf.update(
         broker_url="filesystem://",
         broker_transport_options={
             "data_folder_in": str(messages),
-            "data_folder_out": str(messages),
+            "data_folder_out": str(outbox),
             "control_folder": str(control),
             "polling_interval": 0.01,
         },
         result_backend=f"file://{results}",
-        worker_prefetch_multiplier=1,
+        worker_prefetch_multiplier=0,  # no limit: each time that a worker reaches one, it sleeps for two seconds
     )
     return app
 
