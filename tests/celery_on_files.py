@@ -35,7 +35,7 @@ def make_app(folder: Path) -> Celery:
             "polling_interval": 0.01,
         },
         result_backend=f"file://{results}",
-        worker_prefetch_multiplier=0,  # no limit: each time that a worker reaches one, it sleeps for two seconds
+        worker_prefetch_multiplier=0,  # unlimited, because a worker at its prefetch limit sleeps for two seconds
     )
     return app
 

@@ -122,7 +122,7 @@ class Attack:
         return Sent(Counter(answer["sent"]), answer["seconds"])
 
     def overheard(self, seconds: float) -> list[str]:
-        """Return the packets to the member of this time, in hexadecimal. If its peers were paused, wait for the first one."""
+        """Capture packets to the member for this long, or until the first one arrives. Returns them in hexadecimal."""
         with PacketCapture(self.address, incoming=True) as incoming:
             pause(seconds)
             packets = _poll(incoming.packets, bool)

@@ -27,10 +27,10 @@ from flocktime.cli.node.server import StatusServer
 from flocktime.cli.status import InvalidStatus, Unreachable, ask, parse_status
 from flocktime.cli.tcp import Address, parse_address
 from flocktime.events import waiting
-from flocktime.flock import Flock, FlockStatus
+from flocktime.flock import Flock
 from tests.cli.statuses import FULL
 from tests.support import environment
-from tests.unit.flocks import TIMEOUT_S, flocks, until
+from tests.unit.flocks import TIMEOUT_S, flocks, status_with
 
 
 @contextmanager
@@ -78,14 +78,8 @@ def test_exit_codes(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixtu
     monkeypatch.setattr("flocktime.cli.node.server.TIMEOUT_S", TIMEOUT_S)
     with flocks(4) as members, monkeypatch.context() as patch:
         # On a busy machine, a member may leave this state again, so the server gets a status from that time.
-        seen: list[FlockStatus] = []
-
-        def is_synchronised() -> bool:
-            seen.append(members[0].status())
-            return seen[-1].state == "synchronised"
-
-        until(is_synchronised)
-        patch.setattr(Flock, "status", lambda _: seen[-1])
+        synchronised = status_with(members[0], lambda status: status.state == "synchronised")
+        patch.setattr(Flock, "status", lambda _: synchronised)
         node = StatusServer(Address("127.0.0.1", 0), members[0])
         assert main(["status", str(node.address)]) == 0
         output = capsys.readouterr().out

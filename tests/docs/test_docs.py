@@ -38,7 +38,7 @@ FENCE = re.compile(r"^(?P<indent> *)```(?P<language>\w*)(?: +(?P<mode>\w+))? *$"
 ELSEWHERE = {"service", "client", "skip"}
 MODES = {None, "test", "program", "file", "compiled", *ELSEWHERE}
 TIMESTAMP = re.compile(r"\d{5}_[\d-]{10}T[\d:.]{15}Z_\d{4}_[\da-f]{12}")
-#: Such a block asserts that a running flock has a quorum. That is missing while the thread of one of its peers is paused.
+#: A block that begins with this line asserts a quorum, which a flock lacks while a peer is paused. The test waits for it.
 READS_STATUS = "status = flock.status()\n"
 DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted((ROOT / "docs").glob("*.md"))]
 
