@@ -1,6 +1,7 @@
 //! The compiled backend, `flocktime._core`: Python classes that check types, convert and call the other crates.
 
 #![allow(clippy::doc_markdown, reason = "the docs of Python classes are Python's")]
+#![allow(clippy::inline_always, reason = "only the hot path has it")]
 #![allow(clippy::needless_pass_by_value, reason = "PyO3 passes what it has extracted by value")]
 
 include!(concat!(env!("OUT_DIR"), "/docstrings.rs"));

@@ -93,6 +93,8 @@ impl Pool {
 /// Makes a `Timestamp` object.
 #[inline]
 pub(crate) fn stamp(py: Python<'_>, value: Timestamp) -> Bound<'_, PyTimestamp> {
+    // As a number it stays in registers. Copying it from the stack would stall the processor.
+    let value = value.to_u128();
     match PLAIN.get() {
         Some(plain) => allocate(py, plain, value),
         None => general(py, value),
@@ -100,14 +102,15 @@ pub(crate) fn stamp(py: Python<'_>, value: Timestamp) -> Bound<'_, PyTimestamp> 
 }
 
 #[cold]
-fn general(py: Python<'_>, value: Timestamp) -> Bound<'_, PyTimestamp> {
+fn general(py: Python<'_>, value: u128) -> Bound<'_, PyTimestamp> {
     // `PyO3` panics too if a returned value has no memory: the exception would need more than 32 bytes.
-    Bound::new(py, PyTimestamp(value)).unwrap_or_else(|error| panic!("no memory for a timestamp: {error}"))
+    Bound::new(py, PyTimestamp(Timestamp::from_u128(value)))
+        .unwrap_or_else(|error| panic!("no memory for a timestamp: {error}"))
 }
 
 #[inline]
 #[allow(clippy::cast_ptr_alignment, reason = "checked once, in `measure`")]
-fn allocate<'py>(py: Python<'py>, plain: &Plain, value: Timestamp) -> Bound<'py, PyTimestamp> {
+fn allocate<'py>(py: Python<'py>, plain: &Plain, value: u128) -> Bound<'py, PyTimestamp> {
     // SAFETY: `py` proves that this thread holds the interpreter, and `plain` never changes.
     let object = unsafe { POOL.pop(plain.size) };
     if object.is_null() {
@@ -118,7 +121,7 @@ fn allocate<'py>(py: Python<'py>, plain: &Plain, value: Timestamp) -> Bound<'py,
     // `measure`). The reference that `PyObject_Init` creates is handed to `Bound`, and the object is of the very type.
     unsafe {
         ffi::PyObject_Init(object, plain.class);
-        object.cast::<u8>().add(plain.offset).cast::<PyTimestamp>().write(PyTimestamp(value));
+        object.cast::<u8>().add(plain.offset).cast::<PyTimestamp>().write(PyTimestamp(Timestamp::from_u128(value)));
         Bound::from_owned_ptr(py, object).cast_into_unchecked()
     }
 }
