@@ -30,7 +30,7 @@ POLL_NS = 1_000_000
 #: are cold.
 EARLY_NS = 200_000
 #: The short sleep that follows ends earlier by the quickest waking. If that was too early, a third one follows.
-WAKING_NS = 25_000
+WAKING_NS = 10_000
 #: The shortest sleep. A reading takes about as long.
 LEAST_NS = 25_000
 #: An event loop's timers are exact to a millisecond only. So a thread waits for the last part of a wait, this long.
