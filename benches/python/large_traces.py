@@ -3,7 +3,7 @@
 The traces are OTLP lines of 20 services, of which some clocks are 40 ms ahead. DuckDB joins parents with children
 and counts the inversions between services, which ``replay`` does among other things. The times are those of whole commands.
 
-Takes 3 min. Needs 3 GB of disk space, and DuckDB for the comparison.
+Takes 3 min. Needs rich, 3 GB of disk space, and DuckDB for the comparison.
 """
 
 from __future__ import annotations

@@ -3,7 +3,7 @@
 Which service's slow calls cost most is known in each generated system, because its requests are calculated again without
 them.
 
-Takes 1 min.
+Takes 1 min. Needs rich.
 """
 
 from __future__ import annotations
