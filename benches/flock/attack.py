@@ -122,7 +122,7 @@ class Attack:
         return Sent(Counter(answer["sent"]), answer["seconds"])
 
     def overheard(self, seconds: float) -> list[str]:
-        """Capture packets to the member for this long, or until the first one arrives. Returns them in hexadecimal."""
+        """Capture packets to the member for this long, and longer if none has arrived. Returns them in hexadecimal."""
         with PacketCapture(self.address, incoming=True) as incoming:
             pause(seconds)
             packets = _poll(incoming.packets, bool)

@@ -29,7 +29,7 @@ POLL_NS = 1_000_000
 #: A long sleep ends this much early. A processor that has idled for milliseconds wakes some 50 us later, and its caches
 #: are cold.
 EARLY_NS = 200_000
-#: The short sleep that follows ends earlier by the quickest waking. If that was too early, a third one follows.
+#: The short sleep that follows ends early by the shortest wake-up latency. If that was too early, a third one follows.
 WAKING_NS = 10_000
 #: The shortest sleep. A reading takes about as long.
 LEAST_NS = 25_000

@@ -93,7 +93,7 @@ impl Pool {
 /// Makes a `Timestamp` object.
 #[inline]
 pub(crate) fn stamp(py: Python<'_>, value: Timestamp) -> Bound<'_, PyTimestamp> {
-    // As a number it stays in registers. Copying it from the stack would stall the processor.
+    // A `u128` stays in registers, unlike a `Timestamp`. A copy from the stack would stall the processor.
     let value = value.to_u128();
     match PLAIN.get() {
         Some(plain) => allocate(py, plain, value),
