@@ -20,11 +20,11 @@ from uuid import UUID
 import pytest
 
 from flocktime import BACKEND, Clock, Interval, Timestamp, TimestampRefused
-from flocktime._common.former import NAMES
+from flocktime._common.former_names import ATTRIBUTES
 
 ROOT = Path(__file__).parent.parent
-#: Names of earlier versions, which ``tests/compatibility`` tests.
-FORMER_NAMES = {former for pairs in NAMES.values() for former, _ in pairs}
+#: Attributes of earlier versions, which ``tests/compatibility`` tests.
+FORMER_NAMES = {path.rpartition(".")[2] for path in ATTRIBUTES}
 VECTORS = Path(__file__).parent / "vectors"
 
 #: For tests that start such programs. A test that raises ``CompiledBackendRequired`` itself is skipped without it.

@@ -5,10 +5,9 @@ from __future__ import annotations
 import importlib
 import json
 import re
-import sys
 import warnings
-from operator import attrgetter
 from pathlib import Path
+from pkgutil import resolve_name
 from types import SimpleNamespace
 from typing import Any
 
@@ -16,7 +15,8 @@ import pytest
 
 import flocktime
 from flocktime import Clock
-from flocktime._common.former import FIELDS, NAMES, OPTIONS
+from flocktime._common.former import add_keys, keep_names
+from flocktime._common.former_names import ATTRIBUTES, FIELDS, MEMBERS, MODULES, OPTIONS
 from flocktime.cli.main import _parser, main
 from flocktime.cli.replay import SAMPLE
 from flocktime.cli.status import parse_status
@@ -30,40 +30,56 @@ from flocktime.simulation import Outcome, simulate
 from flocktime.testing import ManualSource
 
 STORED = Path(__file__).parent / "1c14c8c"
-MODULES = [
-    "flocktime",
-    "flocktime.events",
-    "flocktime.flock",
-    "flocktime.integrations.headers",
-    "flocktime.integrations.httpx",
-    "flocktime.simulation",
-    "flocktime.testing",
-]
-ENTRIES = [(module, *pair) for module in MODULES for pair in NAMES[module.rpartition(".")[2]]]
 
 
-@pytest.mark.parametrize(("home", "former", "present"), ENTRIES)
-def test_each_entry_gives_the_present_value(home: str, former: str, present: str) -> None:
-    """A former name gives what the present one gives, and the warning has the present one."""
-    if home == "flocktime.integrations.httpx":
-        pytest.importorskip("httpx")
+@pytest.mark.parametrize(("former", "present"), MODULES.items())
+def test_each_former_module_has_the_present_members(former: str, present: str) -> None:
+    """A former module can be imported, and returns the members of the present module with a warning."""
+    module, home = importlib.import_module(former), importlib.import_module(present)
+    name = next(name for name, value in vars(home).items() if isinstance(value, type) and not name.startswith("_"))
+    with pytest.warns(DeprecationWarning, match=f"^{former}.{name} is now {present}.{name}$"):
+        assert getattr(module, name) is getattr(home, name)
+
+
+@pytest.mark.parametrize(("former", "present"), MEMBERS.items())
+def test_each_former_member_is_the_present_one(former: str, present: str) -> None:
+    """A former function, class or constant is the present one, and the warning points at the line that uses it."""
+    home, _, name = former.rpartition(".")
     module = importlib.import_module(home)
-    doc = f"The former name of ``{present}``."
-    found = [vars(kind).get(former) for kind in vars(module).values() if isinstance(kind, type)]
-    attributes = [each for each in found if isinstance(each, property) and each.__doc__ == doc]
-    for attribute in attributes:
-        value = object()
-        with pytest.warns(DeprecationWarning, match=f"^{former} is now {present}$"):
-            assert attribute.fget(SimpleNamespace(**{present: value})) is value  # type: ignore[misc]
-    if present.startswith("flocktime"):
-        assert sys.modules[f"{home}.{former}"] is getattr(module, former)
-    elif home != "flocktime" and present.partition(".")[0] in vars(module):
-        with pytest.warns(DeprecationWarning, match=rf"^{home}\.{former} is now {home}\.{present}$") as caught:
-            value = getattr(module, former)
-        assert [warning.filename for warning in caught] == [__file__]
-        assert value is attrgetter(present)(module)
-    else:  # the others are names of former modules, and a key of JSON
-        assert attributes or present.partition(".")[0] in ("events", "testing", "flock_accepted")
+    with pytest.warns(DeprecationWarning, match=f"^{former} is now {present}$") as caught:
+        value = getattr(module, name)
+    assert [warning.filename for warning in caught] == [__file__]
+    assert value is resolve_name(present)
+
+
+@pytest.mark.parametrize(("former", "present"), ATTRIBUTES.items())
+def test_each_former_attribute_reads_the_present_one(former: str, present: str) -> None:
+    """A former attribute returns the value of an attribute that its class has today."""
+    owner, _, name = former.rpartition(".")
+    kind, value = resolve_name(owner), object()
+    assert present in {*dir(kind), *kind.__annotations__}
+    with pytest.warns(DeprecationWarning, match=f"^{name} is now {present}$"):
+        assert vars(kind)[name].fget(SimpleNamespace(**{present: value})) is value
+
+
+def test_an_entry_affects_one_class() -> None:
+    """Another class with the same present attribute does not get the former name."""
+
+    class Other:
+        timestamp = None
+
+    module = vars(importlib.import_module("flocktime.integrations.headers"))
+    keep_names(module | {"Other": Other})
+    assert "stamp" in vars(module["Received"])
+    assert "stamp" not in vars(Other)
+
+
+def test_an_entry_affects_one_json_object() -> None:
+    """A former key is added to its own object only, and not to parts that have the same present key."""
+    data = {"name": "lan-8", "scenario": {"name": "mine"}, "limits": [{"name": "skew"}]}
+    found = add_keys("sim --json", data)
+    assert (found["what"], found["scenario"]) == ("lan-8", {"name": "mine"})
+    assert found["bars"] == found["limits"] == [{"name": "skew", "what": "skew"}]
 
 
 def test_former_modules_have_all_names() -> None:

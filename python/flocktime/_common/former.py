@@ -1,170 +1,52 @@
-"""Former names, which still work: one table, and what makes modules, classes and JSON follow it."""
+"""Makes modules, classes and JSON follow the tables of ``former_names.py``."""
 
 from __future__ import annotations
 
 import sys
 
+from flocktime._common.former_names import ATTRIBUTES, JSON_KEYS, MEMBERS, MODULES
+
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from collections.abc import Callable
+    from collections.abc import Callable, Mapping
     from typing import Any
-
-#: ``former=present`` for each module: its names and former modules, attributes of its classes, and JSON keys.
-_TABLE = {
-    "bench": """
-        who=owner
-    """,
-    "flocktime": """
-        buffer_errors=flocktime.events
-        clock=flocktime
-        errors=flocktime
-        intervals=flocktime
-        page_errors=flocktime
-        stats=flocktime
-        BufferStats=events.BufferStats
-        ManualSource=testing.ManualSource
-        SkewedSource=testing.SkewedSource
-        observe=offset_of
-        stamp=timestamp
-        suspect_self=suspects_itself
-        suspects=refused_nodes
-        vouched_by=bound_source
-    """,
-    "events": """
-        OrderPromised=MixedTimestamps
-    """,
-    "flock": """
-        ahead_us=timestamps_ahead_us
-        apart=distant_peers
-        namesakes=duplicate_names
-        take=accept_header
-    """,
-    "inspect": """
-        certified=valid
-        confirmed_by=confirmed_record
-        faults=problems
-        holds=current
-        live=memory
-        made=created
-        made_us=created_us
-        this_boot=found
-    """,
-    "formats": """
-        fields=flocktime.replay.formats._former
-        jaeger=flocktime.replay.formats.span_fields
-        json_text=flocktime.replay.formats.json_documents
-        otlp=flocktime.replay.formats.span_fields
-        traces=flocktime.replay.formats.json_spans
-        zipkin=flocktime.replay.formats.span_fields
-    """,
-    "headers": """
-        MOST_HEADERS=MAX_HEADERS
-        flock_taken=flock_accepted
-        stamp=timestamp
-    """,
-    "httpx": """
-        async_event_hooks=event_hooks
-    """,
-    "json_documents": """
-        JsonReader=flocktime.replay.formats._former.JsonReader
-    """,
-    "json_spans": """
-        TraceReader=flocktime.replay.formats._former.TraceReader
-    """,
-    "replay": """
-        after=by_timestamp
-        before=by_wall_clock
-        stamp=timestamp
-    """,
-    "simulation": """
-        Bar=Limit
-        InvalidLatencies=ScenarioError
-        Named=Accusation
-        Row=Scenario
-        figure=Limit.format
-        find=find_scenario
-        judge=Scenario.judge
-        own_row=custom_scenario
-        perform=Scenario.run
-        accusers_most=max_accusers
-        all_stamp_skew_us=all_timestamp_skew_us
-        apart_from=distant_members
-        backward_ticks=clocks_backward
-        backward_ticks_faulty=clocks_backward_faulty
-        bar=limit
-        bars=limits
-        equals=expected
-        large=is_large
-        lead_ns=offset_ns
-        limit=text
-        most=maximum
-        named=accused
-        scenario=data
-        stamp_error_max_us=timestamp_error_max_us
-        stamp_error_us=timestamp_error_us
-        stamp_lead_max_us=timestamps_ahead_max_us
-        stamp_lead_us=timestamp_offset_us
-        stamp_lead_us=timestamps_ahead_us
-        stamp_skew_max_us=timestamp_skew_max_us
-        stamp_skew_us=timestamp_skew_us
-        stamps=timestamps
-        stamps_backward=timestamps_backward
-        stamps_beyond_limit=timestamps_beyond_limit
-        stamps_failed=timestamps_failed
-        standing=condition
-        what=name
-        within=tolerance
-    """,
-    "span_fields": """
-        read=flocktime.replay.formats._former.read
-    """,
-    "testing": """
-        simulation=flocktime.simulation
-        vouch=set_error_bound
-    """,
-}
-NAMES = {module: [pair.split("=") for pair in pairs.split()] for module, pairs in _TABLE.items()}
-#: Options of commands and fields of scenarios that have no effect today.
-OPTIONS = {"demo": ["--services", "--delay", "--jitter", "--asymmetry", "--loss", "--keep-logs"]}
-FIELDS = {"contacts", "known_after_s", "wander_every_s"}
 
 
 def keep_names(module: dict[str, Any]) -> None:
-    """Give a module and its classes their former names, and create its former modules. ``module`` is its ``globals()``."""
+    """Give a module its former members and submodules, and its classes their former attributes.
+
+    Args:
+        module: the ``globals()`` of the module, after all its classes are defined.
+    """
     home = module["__name__"]
-    names = NAMES[home.rpartition(".")[2]]
     module.setdefault("__getattr__", _finder(home, home))
-    for old, new in names:
-        if new.startswith("flocktime"):
-            module[old] = sys.modules[f"{home}.{old}"] = type(sys)(f"{home}.{old}")
-            vars(module[old])["__getattr__"] = _finder(f"{home}.{old}", new)
-    for kind in [value for value in module.values() if type(value) is type]:
-        own = {*dir(kind), *getattr(kind, "__annotations__", ())}
-        found = {old: new for old, new in names if new in own}
-        for old, new in found.items():
-            setattr(kind, old, property(_reader(old, new), doc=f"The former name of ``{new}``."))
-        if found:
-            kind.__dir__ = _lister(found)  # type: ignore[method-assign, assignment]
+    for name, present in _below(home, MODULES).items():
+        path = f"{home}.{name}"
+        module[name] = sys.modules[path] = type(sys)(path)
+        vars(module[name])["__getattr__"] = _finder(path, present)
+    for name in {path.split(".")[-2] for path in ATTRIBUTES if path.rsplit(".", 2)[0] == home}:
+        _keep_attributes(module[name], _below(f"{home}.{name}", ATTRIBUTES))
 
 
-def add_keys(module: str, data: dict[str, Any]) -> dict[str, Any]:
-    """Data for JSON, with the former keys beside the present ones. A scenario stays as it is, because it is input."""
+def add_keys(name: str, data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return a copy of the JSON object ``name`` that has the former keys beside the present ones, also in its parts."""
 
-    def added(value: Any) -> Any:
+    def added(path: str, value: Any) -> Any:
         if isinstance(value, dict):
-            return add_keys(module, value)
-        return type(value)(map(added, value)) if isinstance(value, list | tuple) else value
+            return add_keys(path, value)
+        if isinstance(value, list | tuple):
+            return type(value)(added(path, each) for each in value)
+        return value
 
-    found = {key: value if key == "scenario" else added(value) for key, value in data.items()}
-    return found | {old: found[new] for old, new in NAMES[module] if new in found}
+    found = {key: added(f"{name}.{key}", value) for key, value in data.items()}
+    return found | {former: found[present] for former, present in JSON_KEYS.get(name, {}).items() if present in found}
 
 
-def read_keys(module: str, kind: Any, data: dict[str, Any]) -> dict[str, Any]:
-    """The reverse of ``add_keys`` for the fields of the dataclass ``kind``, also if the data have only former keys."""
-    fields, names = kind.__dataclass_fields__, NAMES[module]
-    former = {old for old, _ in names} - fields.keys()
-    found = {new: data[old] for old, new in names if old in data and new in fields}
-    return found | {key: value for key, value in data.items() if key not in former}
+def read_keys(name: str, data: Mapping[str, Any]) -> dict[str, Any]:
+    """Return the JSON object ``name`` with present keys only, whichever version wrote it. Its parts are not changed."""
+    keys = JSON_KEYS.get(name, {})
+    renamed = {present: data[former] for former, present in keys.items() if former in data}
+    return renamed | {key: value for key, value in data.items() if key not in keys}
 
 
 def warn(former: str, present: str) -> None:
@@ -174,34 +56,40 @@ def warn(former: str, present: str) -> None:
     warnings.warn(f"{former} is now {present}", DeprecationWarning, stacklevel=3)
 
 
-def _reader(old: str, new: str) -> Callable[[object], Any]:
+def _below(owner: str, table: dict[str, str]) -> dict[str, str]:
+    """The entries of a table that belong to one module or class, by the last part of their names."""
+    return {path.rpartition(".")[2]: present for path, present in table.items() if path.rpartition(".")[0] == owner}
+
+
+def _keep_attributes(kind: Any, names: dict[str, str]) -> None:
+    for former, present in names.items():
+        setattr(kind, former, property(_reader(former, present), doc=f"The former name of ``{present}``."))
+    # Mocks and debuggers read everything that ``dir`` lists, and would get a warning for each former name.
+    kind.__dir__ = lambda owner: [name for name in object.__dir__(owner) if name not in names]
+
+
+def _reader(former: str, present: str) -> Callable[[object], Any]:
     def read(owner: object) -> Any:
-        warn(old, new)
-        return getattr(owner, new)
+        warn(former, present)
+        return getattr(owner, present)
 
     return read
 
 
-def _lister(hidden: dict[str, str]) -> Callable[[object], list[str]]:
-    """A ``__dir__`` without former names, because mocks and debuggers read all that it lists."""
-    return lambda owner: [name for name in object.__dir__(owner) if name not in hidden]
-
-
 def _finder(asked: str, home: str) -> Callable[[str], Any]:
-    """The ``__getattr__`` of the module ``asked``, whose names are in ``home`` today."""
-    names = dict(NAMES.get(home.rpartition(".")[2], []))
+    """The ``__getattr__`` of the module ``asked``, whose members are in the module ``home`` today."""
 
     def find(name: str) -> Any:
         from pkgutil import resolve_name
 
-        present = names.get(name, name)
-        if (asked, name) == (home, present) or (name[0] == "_" and name not in ("__all__", "__version__")):
+        renamed = _below(home, MEMBERS) | _below(asked, MEMBERS)
+        is_private = name.startswith("_") and name not in ("__all__", "__version__")
+        if name not in renamed and (asked == home or is_private):
             raise AttributeError(f"module {asked!r} has no attribute {name!r}")
-        path = present if present.startswith("flocktime.") else f"{home}.{present}"
+        path = renamed.get(name, f"{home}.{name}")
         value = resolve_name(path)
         if name == "__all__":  # for ``from module import *``
-            has = vars(sys.modules[home]).get
-            value = [*value, *(old for old, new in names.items() if "." in new or callable(has(new)))]
+            value = [*value, *renamed]
         warn(f"{asked}.{name}", path)
         return value
 

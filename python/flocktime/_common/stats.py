@@ -20,7 +20,7 @@ class _Snapshot:
 
     def as_dict(self) -> dict[str, object]:
         """Return the values as a dictionary, for metrics and JSON."""
-        return add_keys("flocktime", vars(self))
+        return add_keys(type(self).__name__, vars(self))
 
     def __eq__(self, other: object) -> bool:
         return vars(self) == vars(other) if isinstance(other, type(self)) else NotImplemented

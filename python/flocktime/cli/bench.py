@@ -69,7 +69,7 @@ def run(options: argparse.Namespace) -> int:
         )
     data = as_data(measured, subjects)
     if options.json:
-        print(json.dumps(add_keys("bench", data), indent=2))
+        print(json.dumps(add_keys("bench --json", data), indent=2))
     else:
         _print(data)
     return 0

@@ -81,7 +81,7 @@ def run(path: str, *, as_json: bool) -> int:
     except OSError as error:
         print(f"flocktime inspect: {clean(path)}: {error.strerror or error}", file=sys.stderr)
         return 2
-    print(json.dumps(add_keys("inspect", page), indent=2) if as_json else as_text(page))
+    print(json.dumps(add_keys("inspect --json", page), indent=2) if as_json else as_text(page))
     return 1 if page["problems"] else 0
 
 

@@ -23,7 +23,7 @@ from typing import Any, Final
 
 from flocktime import BACKEND, CompiledBackendRequired, __version__
 from flocktime._common.arguments import similar
-from flocktime._common.former import OPTIONS
+from flocktime._common.former_names import OPTIONS
 from flocktime.cli.console import CommandError
 
 COMMANDS: Final = {

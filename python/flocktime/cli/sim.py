@@ -81,7 +81,7 @@ def _simulate(options: argparse.Namespace) -> int:
             runs.append(scenario.run(options.seed + done, lambda share, done=done: report(done + share)))  # type: ignore[misc]
     verdicts = scenario.judge(runs)
     if options.json:
-        print(json.dumps(add_keys("simulation", _result_data(scenario, runs, verdicts)), allow_nan=False))
+        print(json.dumps(add_keys("sim --json", _result_data(scenario, runs, verdicts)), allow_nan=False))
     else:
         _print_result(scenario, runs, verdicts, is_listed=is_listed)
     if options.plot is not None:  # last, so that the verdict is printed even if the plot fails
@@ -148,7 +148,11 @@ def _table(*headings: str) -> Table:
 
 def _list(*, as_json: bool) -> None:
     if as_json:
-        print(json.dumps(add_keys("simulation", {"scenarios": [_scenario_data(each) for each in CATALOGUE.values()]})))
+        print(
+            json.dumps(
+                add_keys("sim --list --json", {"scenarios": [_scenario_data(each) for each in CATALOGUE.values()]})
+            )
+        )
         return
     console, table = wide_console(), _table("scenario", "members", "seconds", "description", "limits")
     group = ""

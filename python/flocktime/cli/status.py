@@ -177,7 +177,7 @@ def _parsed(name: str, kind: Any, value: Any) -> Any:
 
 
 def _parsed_fields(kind: Any, data: dict[str, Any]) -> Any:
-    types, data = get_type_hints(kind), read_keys("flock", kind, data)
+    types, data = get_type_hints(kind), read_keys(kind.__name__, data)
     values = {}
     for field in dataclasses.fields(kind):
         name, declared = f"{kind.__name__}.{field.name}", types[field.name]

@@ -277,7 +277,7 @@ class FlockStatus:
     def as_dict(self) -> dict[str, Any]:
         """The same as dictionaries, lists, numbers and strings, for JSON."""
         wrong = [asdict(suspect) for suspect in self.wrong]
-        return add_keys("flock", asdict(self) | {"wrong": wrong, "duplicate_names": list(self.duplicate_names)})
+        return add_keys("FlockStatus", asdict(self) | {"wrong": wrong, "duplicate_names": list(self.duplicate_names)})
 
 
 def in_us(duration_ns: float | None) -> float | None:

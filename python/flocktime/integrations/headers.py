@@ -203,7 +203,7 @@ def counters(clock: Clock | Flock) -> dict[str, int]:
     clock, flock = clock_and_flock(clock)
     with lock:
         counts = _counts.get(clock, {})
-        return add_keys("headers", {name: counts.get(name, 0) for name in _COUNTERS + _FLOCK_COUNTERS * bool(flock)})
+        return add_keys("counters()", {name: counts.get(name, 0) for name in _COUNTERS + _FLOCK_COUNTERS * bool(flock)})
 
 
 def _flock_header(flock: Flock, to: str | None, reply_to: Received | None) -> str | None:

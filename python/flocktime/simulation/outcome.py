@@ -150,13 +150,13 @@ class Outcome:
     def from_dict(cls, data: Mapping[str, Any]) -> Outcome:
         """Create an outcome from the JSON of the simulator or of ``as_dict``. Missing and unknown fields raise ``TypeError``."""
 
-        def read(kind: Any, part: Any) -> Any:
+        def read(key: str, kind: Any, part: Any) -> Any:
             if isinstance(part, list | tuple):
-                return tuple(read(kind, each) for each in part)
-            fields = read_keys("simulation", kind, part)
+                return tuple(read(key, kind, each) for each in part)
+            fields = read_keys(f"Outcome.{key}", part)
             return kind(**{name: tuple(value) if isinstance(value, list) else value for name, value in fields.items()})
 
-        found = read_keys("simulation", cls, dict(data))
+        found = read_keys("Outcome", data)
         kinds = {
             "summary": Summary,
             "totals": Totals,
@@ -164,8 +164,8 @@ class Outcome:
             "members": MemberOutcome,
             "series": Sample,
         }
-        return cls(**found | {name: read(kind, found[name]) for name, kind in kinds.items()})
+        return cls(**found | {key: read(key, kind, found[key]) for key, kind in kinds.items()})
 
     def as_dict(self) -> dict[str, Any]:
         """The outcome as dictionaries, lists and numbers."""
-        return add_keys("simulation", asdict(self))
+        return add_keys("Outcome", asdict(self))

@@ -13,7 +13,8 @@ from typing import Any, Final
 from flocktime._backend import require_compiled_backend
 from flocktime._backend import simulate as run_simulator
 from flocktime._common.errors import FlockError
-from flocktime._common.former import FIELDS, warn
+from flocktime._common.former import warn
+from flocktime._common.former_names import FIELDS
 from flocktime.simulation.outcome import Outcome
 
 __all__ = ["Progress", "ScenarioError", "read_latencies", "read_scenario", "simulate"]

@@ -109,7 +109,9 @@ def as_json(outcomes: list[Outcome], exit_code: int) -> str:
         for paths, error in outcomes
         if isinstance(error, LogError)
     ]
-    return json.dumps(add_keys("replay", {"files": files, "malformed": malformed, "exit_code": exit_code}), indent=2)
+    return json.dumps(
+        add_keys("replay --json", {"files": files, "malformed": malformed, "exit_code": exit_code}), indent=2
+    )
 
 
 def _as_dict(paths: list[str], result: ReplayResult | Summary) -> dict[str, Any]:
@@ -182,4 +184,4 @@ def write_merged(outcomes: list[Outcome], path: Path) -> None:
                 "file": event.file,
                 "line": event.line,
             }
-            file.write(json.dumps(add_keys("replay", row)) + "\n")
+            file.write(json.dumps(add_keys("replay --output", row)) + "\n")
