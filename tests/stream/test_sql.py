@@ -16,6 +16,7 @@ from hypothesis import assume, given, settings
 
 import flocktime.stream as fs
 from tests.stream.reference import FOLDS
+from tests.stream.stored import in_databases
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, outcomes, queries
 from tests.stream.test_properties import table
 
@@ -188,13 +189,43 @@ def test_days_of_times_without_a_zone(postgres: str) -> None:
 @pytest.mark.parametrize("kind", ["VARCHAR", "TEXT", "VARCHAR(9)", "CHAR(9)"])
 @pytest.mark.parametrize("name", ["total", "least", "most"])
 def test_text_is_no_number(postgres: str, name: str, kind: str) -> None:
-    """Databases refuse a column of text, of which they would compare the letters: 10 is before 9."""
+    """Databases refuse a column of text that shows numbers, of which they would compare the letters: 10 is before 9."""
     query = fs.Stream(time="at", unit="s").window(TUMBLING).agg(x=IN_SQL[name])
     statement = f"WITH records AS (SELECT 1 AS at, CAST('9' AS {kind}) AS value) {query.sql()}"
     with duckdb.connect() as database, pytest.raises(duckdb.Error, match="9 is text|VARCHAR"):
         database.execute(statement)
     with psycopg.connect(host=postgres, user="postgres") as connection, pytest.raises(psycopg.Error, match="text|char"):
         connection.execute(statement)
+
+
+@pytest.mark.parametrize(
+    "values", [["100", "A17", "20"], ["2026-03-01T10:00:40Z", "2026-03-01T10:00:01Z", None], ["ann", "nan"], ["", "a"]]
+)
+def test_the_least_and_greatest_text(postgres: str, values: list[str | None]) -> None:
+    """Databases compare text that is not only numbers as a run does."""
+    query = fs.Stream(time="at", unit="s").window(TUMBLING).agg(least=fs.min("value"), most=fs.max("value"))
+    present = [value for value in values if value is not None]
+    for found in in_databases(query, {"at": "BIGINT", "value": "VARCHAR"}, [(1, each) for each in values], postgres):
+        assert found == {(0,): (min(present), max(present))}
+
+
+def test_a_window_of_codes_may_have_only_digits(postgres: str) -> None:
+    """Only a whole column of numbers is refused, also if it has placeholders."""
+    query = fs.Stream(time="at", unit="s").window(TUMBLING).agg(most=fs.max("value"))
+    columns = {"at": "BIGINT", "value": "VARCHAR"}
+    for found in in_databases(query, columns, [(1, "100"), (11, "A17"), (21, None)], postgres):
+        assert found == {(0,): ("100",), (10,): ("A17",), (20,): (None,)}
+    with pytest.raises(duckdb.Error, match="is text"):
+        next(in_databases(query, columns, [(1, "9"), (1, "1.5e3"), (11, "n/a"), (11, "")], postgres))
+
+
+def test_the_sum_of_intervals(postgres: str) -> None:
+    """A column need not have a type that converts to a float."""
+    query = fs.Stream(time="at", unit="s").window(TUMBLING).agg(total=fs.sum("value"))
+    records = "SELECT 1 AS at, n * INTERVAL '1' SECOND AS value FROM generate_series(1, 3) AS numbers(n)"
+    with psycopg.connect(host=postgres, user="postgres") as connection:
+        found = connection.execute(f"WITH records AS ({records}) {query.sql()}").fetchall()
+    assert found == [(0, timedelta(seconds=6))]
 
 
 def test_a_category_is_text(database: duckdb.DuckDBPyConnection) -> None:
@@ -207,7 +238,7 @@ def test_a_category_is_text(database: duckdb.DuckDBPyConnection) -> None:
 
 
 def test_the_greatest_boolean_and_time(database: duckdb.DuckDBPyConnection) -> None:
-    """``max`` takes columns of any type but text."""
+    """``max`` takes columns of other types than numbers."""
     query = fs.Stream(time="at", unit="s").window(TUMBLING).agg(failed=fs.max("failed"), day=fs.max("day"))
     database.execute("CREATE OR REPLACE TABLE records AS SELECT 1 AS at, TRUE AS failed, DATE '2026-03-01' AS day")
     assert database.execute(query.sql()).fetchall() == [(0, True, datetime(2026, 3, 1).date())]

@@ -14,6 +14,7 @@ from operator import gt, itemgetter, lt
 from typing import Any, Protocol
 
 from flocktime._common.interrupts import raise_interrupt
+from flocktime.stream._extremes import merged, result_of, state_of
 from flocktime.stream.columns import EXACT, NUMBERS, Column, check_column, getter, number, plain, unlimited
 
 __all__ = [
@@ -113,6 +114,29 @@ def _plus(one: Any, two: Any) -> Any:
         raise
 
 
+def _is_array(total: Any) -> bool:
+    """Whether a sum consists of arrays or other collections."""
+    return type(total) not in NUMBERS and hasattr(total, "__iter__")
+
+
+def _summand(value: Any, total: Any, for_mean: bool = False) -> Any:
+    """A value to add to a sum: a number, or an array unless the sum consists of numbers. ``None`` if it is missing."""
+    try:
+        return number(value)
+    except TypeError as no_number:
+        value = unlimited(value)
+        if isinstance(value, str | bytes) or not (total is None or _is_array(total)):
+            raise
+        try:
+            if for_mean:
+                return 0 + value  # NumPy then counts booleans. A list, which has no mean, raises.
+            if total is None:
+                _plus(value, value)  # an error if no later value would have a sum with it
+        except TypeError:
+            raise no_number from None
+        return value
+
+
 class _Sum(ColumnFold):
     def adding(self, get: Get) -> Add:
         merge = self.merge
@@ -121,16 +145,21 @@ class _Sum(ColumnFold):
             value = get(record)
             if (kind := type(value)) is type(state) and kind in NUMBERS and value == value:  # noqa: PLR0124  # NaN
                 return state + value  # most records
-            return merge(state, number(value))
+            return merge(state, _summand(value, state))
 
         return add
 
     def merge(self, earlier: Any, later: Any) -> Any:
         if earlier is None:
-            if type(later) not in NUMBERS and later is not None:
+            if type(later) not in NUMBERS and later is not None and not _is_array(later):
                 _plus(later, later)  # an error if it is a date, of which no later number would have a sum
             return int(later) if type(later) is bool else later
-        return earlier if later is None else _plus(earlier, later)
+        if later is None:
+            return earlier
+        if type(earlier) is not type(later) and _is_array(earlier) != _is_array(later):
+            # An array among numbers is a fault, which must not displace the numbers.
+            return _Sum.merge(self, None, later) if _is_array(earlier) else earlier
+        return _plus(earlier, later)
 
 
 class _Mean(_Sum):
@@ -140,19 +169,22 @@ class _Mean(_Sum):
         return 0, None
 
     def adding(self, get: Get) -> Add:
-        merge = super().merge
+        merge = self.merge
 
         def add(state: Any, record: Any, _time: Any) -> Any:
             value, (count, total) = get(record), state
             if (kind := type(value)) is type(total) and kind in NUMBERS and value == value:  # noqa: PLR0124  # NaN
                 return count + 1, total + value  # most records
-            value = number(value)
-            return state if value is None else (count + 1, merge(total, value))
+            value = _summand(value, total, for_mean=True)
+            return state if value is None else merge(state, (1, value))
 
         return add
 
     def merge(self, earlier: Any, later: Any) -> Any:
-        return earlier[0] + later[0], super().merge(earlier[1], later[1])
+        (count, total), (later_count, later_total) = earlier, later
+        if count and later_count and _is_array(total) != _is_array(later_total):
+            return later if _is_array(total) else earlier  # the numbers, as in a sum
+        return count + later_count, super().merge(total, later_total)
 
     def result(self, state: Any) -> Any:
         count, total = state
@@ -173,12 +205,17 @@ class _Min(ColumnFold):
             value = get(record)
             if (kind := type(value)) is type(state) and kind in NUMBERS and not is_before(value, state):
                 return state  # most records, also with NaN
-            return merge(state, number(value))
+            return merge(state, state_of(value, state, is_before))
 
         return add
 
     def merge(self, earlier: Any, later: Any) -> Any:
-        return later if earlier is None or (later is not None and self._is_before(later, earlier)) else earlier
+        if type(earlier) in NUMBERS and type(later) in NUMBERS:  # most states
+            return later if self._is_before(later, earlier) else earlier
+        return merged(earlier, later, self._is_before)
+
+    def result(self, state: Any) -> Any:
+        return result_of(state)
 
 
 class _Max(_Min):
@@ -258,22 +295,25 @@ def count() -> ColumnFold:
 
 
 def sum(column: Column) -> ColumnFold:
-    """The sum of a column; ``None`` if it has no values. Values are added one by one in the order of the log."""
+    """The sum of a column of numbers or arrays; ``None`` if it has no values. They are added in the order of the log."""
     return _Sum(column)
 
 
 def mean(column: Column) -> ColumnFold:
-    """The mean of a column; ``None`` if it has no values."""
+    """The mean of a column of numbers or arrays; ``None`` if it has no values."""
     return _Mean(column)
 
 
 def min(column: Column) -> ColumnFold:
-    """The least value of a column; ``None`` if it has no values."""
+    """The least value of a column; ``None`` if it has no values.
+
+    If all text in a window shows numbers, as in a CSV file, the result is a number. Other text is compared as text.
+    """
     return _Min(column)
 
 
 def max(column: Column) -> ColumnFold:
-    """The greatest value of a column; ``None`` if it has no values."""
+    """The greatest value of a column; ``None`` if it has no values. Text is compared as by ``min``."""
     return _Max(column)
 
 

@@ -6,6 +6,7 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
+from flocktime.stream._extremes import PLACEHOLDERS
 from flocktime.stream.columns import Column
 from flocktime.stream.folds import _Count, _Max, _Mean, _Min, _Sum
 from flocktime.stream.query import Query
@@ -17,18 +18,26 @@ __all__ = ["aggregates", "check", "columns", "latest_start", "quoted", "span", "
 #: Columns that the statements add to those of the records.
 RESERVED: Final = ("window_start", "window_number")
 
-_NUMBERS: Final = " FILTER (WHERE CAST({} AS DOUBLE PRECISION) <> 'NaN')"
-#: Columns of MIN and MAX may have any type, also one without NaN. Of text, databases would compare the letters; the error says
-#: that "... is text".
-_COMPARED: Final = (
-    " FILTER (WHERE LOWER(CAST({} AS VARCHAR)) <> 'nan' AND CASE WHEN CAST(pg_typeof({}) AS VARCHAR) "
-    "~ '.*(text|char|enum|json).*' THEN CAST(CAST({} AS VARCHAR) || ' is text' AS INT) END IS NULL)"
+_TEXT: Final = "CAST({} AS VARCHAR)"
+_IS_TEXT: Final = "CAST(pg_typeof({}) AS VARCHAR) ~ '.*(text|char|enum|json).*'"
+#: It compares text, because a column may have a type without NaN, such as an interval.
+_NOT_NAN: Final = f"LOWER({_TEXT}) NOT IN ('nan', '-nan')"
+_NO_VALUES: Final = ", ".join(f"'{text}'" for text in ("", *PLACEHOLDERS))
+_NUMBER: Final = "^ *[-+]*(([0-9]+[.]*[0-9]*|[.][0-9]+)(e[-+]*[0-9]+)*|nan|inf|infinity) *$"
+#: Whether the whole column is text that shows numbers.
+_IS_NUMERIC_TEXT: Final = (
+    f"BOOL_AND(BOOL_AND(CASE WHEN {_IS_TEXT} AND TRIM({_TEXT}) NOT IN ({_NO_VALUES}) "
+    f"THEN LOWER({_TEXT}) ~ '{_NUMBER}' END)) OVER ()"
 )
-#: The function for each fold, and the filter that skips NaN, which databases count as a value.
+#: A run compares such a column as numbers, but a database would put "10" before "9". The error says that "... is text".
+_REFUSAL: Final = f"CASE WHEN {_IS_NUMERIC_TEXT} THEN CAST(MAX({_TEXT}) || ' is text' AS INT) END"
+_COMPARED: Final = f"CASE WHEN {_REFUSAL} IS NULL THEN {{function}} FILTER (WHERE {_IS_TEXT} OR {_NOT_NAN}) END"
+#: The function for each fold, and the expression around it that skips NaN, which databases count as a value.
 AGGREGATES: Final[dict[type, tuple[str, str]]] = {
-    _Count: ("COUNT(*)", ""),
-    _Sum: ("SUM({})", _NUMBERS),
-    _Mean: ("AVG(CAST({} AS DOUBLE PRECISION))", _NUMBERS),  # some databases return a whole number for whole numbers
+    _Count: ("COUNT(*)", "{function}"),
+    _Sum: ("SUM({})", f"{{function}} FILTER (WHERE {_NOT_NAN})"),
+    # Some databases return a whole number for whole numbers.
+    _Mean: ("AVG(CAST({} AS DOUBLE PRECISION))", "{function} FILTER (WHERE CAST({} AS DOUBLE PRECISION) <> 'NaN')"),
     _Min: ("MIN({})", _COMPARED),
     _Max: ("MAX({})", _COMPARED),
 }
@@ -135,7 +144,7 @@ def aggregates(query: Query, mark: str = '"', skip_nan: bool = False) -> list[st
         function, skipping_nan = AGGREGATES[type(fold)]
         column = quoted(getattr(fold, "column", None) or "", mark)
         if skip_nan:
-            function += skipping_nan
+            function = skipping_nan.replace("{function}", function)
         found.append(f"{function.replace('{}', column)} AS {quoted(name, mark)}")
     return found
 

@@ -1,0 +1,101 @@
+"""Folds of values that are no numbers: text, tuples and bytes in ``min`` and ``max``, arrays in ``sum`` and ``mean``."""
+
+from __future__ import annotations
+
+import math
+from collections import Counter
+from datetime import date
+from enum import StrEnum
+from ipaddress import ip_network
+from itertools import permutations
+from typing import Any
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import flocktime.stream as fs
+
+#: The second one merges a state for each record.
+WINDOWS = pytest.mark.parametrize("window", [fs.Tumbling(60), fs.Sliding(60, every=1), fs.Session(60)], ids=repr)
+EXTREMES = {"least": fs.min("value"), "most": fs.max("value"), "n": fs.count()}
+TOTALS = {"total": fs.sum("value"), "mean": fs.mean("value")}
+
+
+class Level(StrEnum):
+    HIGH = "high"
+    LOW = "low"
+
+
+def folded(values: Any, folds: dict[str, Any], window: Any = WINDOWS.args[1][0]) -> tuple[dict[str, Any], list[Any]]:
+    """The result of the window that has all values, and the values that went to aside."""
+    query = fs.Stream(time="at", unit="s").window(window).agg(**folds)
+    asides: list[fs.Aside] = []
+    panes = list(query.run([{"at": at, "value": value} for at, value in enumerate(values)], aside=asides.append))
+    (value,) = [pane.value for pane in panes if pane.start == 0]
+    return value, [aside.record["value"] for aside in asides]
+
+
+@WINDOWS
+@pytest.mark.parametrize(
+    "values",
+    [
+        ["2026-03-01T10:00:01Z", "2026-03-01T10:00:40Z", "2026-03-01T10:00:20Z"],
+        ["100", "A17", "20", "007"],
+        ["Nan", "Ann", "inf", ""],
+        [(1, "b"), (1, "a"), (0, "z")],
+        [b"10", b"9", b"a"],
+        [[2], [1, 5]],
+        [Level.LOW, Level.HIGH],
+        [ip_network("192.0.2.0/25"), ip_network("192.0.2.128/25")],
+        [date(2026, 3, 1), date(2025, 1, 1)],
+    ],
+    ids=repr,
+)
+def test_comparable_values_have_the_extremes_of_python(values: list[Any], window: Any) -> None:
+    """In any order, the results are those of the built-in functions, with their types, and each record is counted."""
+    for order in permutations([*values, None]):
+        found, asides = folded(order, EXTREMES, window)
+        assert (found, asides) == ({"least": min(values), "most": max(values), "n": len(order)}, [])
+        assert type(found["least"]) is type(found["most"]) is type(values[0])
+
+
+@WINDOWS
+def test_text_that_shows_numbers_is_compared_as_numbers(window: Any) -> None:
+    """Empty cells and NaN are missing, and a placeholder goes to aside, wherever they are."""
+    for order in permutations(["10", "9.5", "", "nan", "n/a"]):
+        if order[0] != "n/a":  # a session would begin later
+            found, asides = folded(order, EXTREMES, window)
+            assert (repr(found), asides) == ("{'least': 9.5, 'most': 10, 'n': 4}", ["n/a"])
+    assert folded(["NA", "10", "9"], EXTREMES) == ({"least": 9, "most": 10, "n": 2}, ["NA"])
+    assert folded(["", " "], EXTREMES) == ({"least": None, "most": None, "n": 2}, [])
+
+
+def test_text_may_have_missing_values_and_placeholders() -> None:
+    """pandas marks missing text as NaN. After other text, a placeholder is text too."""
+    assert folded([math.nan, "EU", pd.NA, "NA"], EXTREMES) == ({"least": "EU", "most": "NA", "n": 4}, [])
+
+
+@WINDOWS
+@pytest.mark.parametrize("other", ["5 bar", (1, 2), np.array([1, 2])], ids=repr)
+def test_other_values_do_not_displace_numbers(other: Any, window: Any) -> None:
+    """In a window with numbers, the results are those of the numbers."""
+    for folds, expected in ((EXTREMES, {"least": 5, "most": 9}), (TOTALS, {"total": 14, "mean": 7})):
+        for name, value in expected.items():
+            assert folded([None, other, 5, other, 9], {name: folds[name]}, window)[0] == {name: value}
+
+
+@WINDOWS
+@pytest.mark.parametrize("kind", ["int64", "float32", "bool"])
+def test_arrays_are_added_by_element(kind: str, window: Any) -> None:
+    """The results have the types that NumPy calculates, and the arrays of the records stay as they are."""
+    one, two = np.array([1, 0], kind), np.array([1, 1], kind)
+    found, asides = folded([one, None, two], TOTALS, window)
+    assert (repr(found), asides) == (repr({"total": one + two, "mean": (0 + one + two) / 2}), [])
+    assert (one.tolist(), two.tolist()) == ([1, 0], [1, 1])
+
+
+@pytest.mark.parametrize("values", [[Counter("ab"), Counter("b")], [[1], [2]], [(1,), (2,)]], ids=repr)
+def test_other_collections_have_the_sum_of_python(values: list[Any]) -> None:
+    """Counters are added, and sequences are joined."""
+    assert folded(values, {"total": fs.sum("value")}) == ({"total": values[0] + values[1]}, [])
