@@ -1,7 +1,7 @@
 """``TimestampMethods``: what Python and other libraries ask a ``Timestamp`` for, on both backends. Nothing here imports them.
 
 Most libraries that write JSON ask a value of an unknown type for its text, each by a method of its own. FastAPI has a table of
-types instead.
+types instead. A serialiser that the program has registered with a library wins over these methods.
 """
 
 from __future__ import annotations
@@ -9,6 +9,7 @@ from __future__ import annotations
 import sys
 
 from flocktime._common import Single
+from flocktime._common._registered import UnlessRegistered
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
@@ -37,15 +38,17 @@ class TimestampMethods(Single):
         # sqlite3 asks for a value that it can store. Other drivers ask in the same way, but expect an object of their own.
         return self.to_bytes() if getattr(protocol, "__name__", None) == "PrepareProtocol" else None
 
-    def __html__(self) -> str:  # Flask
+    def __structlog__(self) -> str:
         return self.to_str()
 
+    __html__ = UnlessRegistered(__structlog__)  # Flask
     __html_format__ = __format__  # Jinja: markupsafe formats a value with ``__html__`` only by this
-    __structlog__ = __html__
 
+    @UnlessRegistered
     def __json__(self, *_: object) -> JsonText:  # Celery
         return JsonText(self.to_json().encode())
 
+    @UnlessRegistered  # type: ignore[prop-decorator]
     @property
     def __pydantic_serializer__(self) -> Any:
         from flocktime._common.pydantic import timestamp_serializer
