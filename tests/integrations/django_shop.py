@@ -7,6 +7,7 @@ database, as JSON. The working directory receives the migrations.
 from __future__ import annotations
 
 import json
+import pickle
 import re
 import sys
 from io import StringIO
@@ -137,6 +138,40 @@ def queries() -> None:
     Event.objects.all().delete()
 
 
+class NotEqual(models.Lookup):
+    """The lookup of Django's manual, which does not call ``get_db_prep_value``."""
+
+    lookup_name = "ne"
+
+    def as_sql(self, compiler: Any, connection: Any) -> tuple[str, list[Any]]:
+        left, left_values = self.process_lhs(compiler, connection)
+        right, right_values = self.process_rhs(compiler, connection)
+        return f"{left} <> {right}", [*left_values, *right_values]
+
+
+def lookups() -> None:
+    """Timestamps may stand beside expressions, and in lookups of the program. Such queries can be pickled."""
+    models.Field.register_lookup(NotEqual)
+    first, second, third = clock.now(), clock.now(), clock.now()
+    for at, paid in ((first, third), (second, third), (third, first)):
+        Refund.objects.create(event=Event.objects.create(at=at, paid=paid))
+    paid = models.F("paid")
+    for name, value, expected in (
+        ("at__range", (second, paid), [second]),
+        ("at__range", (paid, str(third)), [third]),
+        ("at__in", [second, paid], [second]),
+        ("at__in", [models.Value(first), second.to_hex(), paid], [first, second]),
+        ("at__ne", second, [first, third]),
+    ):
+        query = Event.objects.filter(**{name: value})
+        assert [event.at for event in query] == expected, name
+        assert [event.at for event in pickle.loads(pickle.dumps(query)).all()] == expected, name
+        assert Event.objects.exclude(**{name: value}).count() == 3 - len(expected), name
+    assert Refund.objects.get(event__at__range=(second, models.F("event__paid"))).event_id == second
+    assert Event._meta.pk.get_prep_value(str(first)) == first
+    Event.objects.all().delete()
+
+
 def foreign_keys() -> None:
     """Other models can refer to a timestamp. Queries follow the reference, and deletions too."""
     event, other = Event.objects.create(), Event.objects.create()
@@ -228,6 +263,7 @@ def links_of_the_admin() -> None:
     assert LogEntry.objects.get(object_id="anna@example.com") == entry, "keys of other models are compared as they are"
 
 
-for check in (migrations, queries, foreign_keys, documentation, wrong_values, fixtures, the_admin, links_of_the_admin):
+OF_MODELS = (migrations, queries, lookups, foreign_keys, documentation, wrong_values, fixtures)
+for check in (*OF_MODELS, the_admin, links_of_the_admin):
     check()
 connection.close()

@@ -5,13 +5,15 @@
 
 from __future__ import annotations
 
+from functools import cache
 from typing import Any
 
 from django.apps import apps
 from django.core.exceptions import ValidationError
 from django.db.migrations.serializer import BaseSerializer
 from django.db.migrations.writer import MigrationWriter
-from django.db.models import BinaryField
+from django.db.models import BinaryField, Value
+from django.db.models.expressions import ExpressionList
 from django.db.models.lookups import Exact
 from django.forms import CharField
 
@@ -75,6 +77,11 @@ class TimestampField(BinaryField):
         timestamp = self.get_prep_value(value)
         return super().get_db_prep_value(None if timestamp is None else timestamp.to_bytes(), connection, prepared=True)
 
+    def get_lookup(self, lookup_name: str) -> Any:
+        """A lookup that sends timestamps as bytes. Not all lookups call ``get_db_prep_value`` for their values."""
+        lookup = super().get_lookup(lookup_name)
+        return None if lookup is None else _sending_bytes(lookup)
+
     def from_db_value(self, value: Any, expression: Any, connection: Any) -> Timestamp | None:  # noqa: ARG002
         """Convert a value of the database back."""
         return None if value is None else Timestamp.from_bytes(bytes(value))
@@ -86,6 +93,32 @@ class TimestampField(BinaryField):
     def formfield(self, **kwargs: Any) -> Any:
         """A field for the text. Without text, the value is ``None``."""
         return super().formfield(**{"form_class": _Text, "empty_value": None, **kwargs})
+
+
+@cache
+def _sending_bytes(lookup: Any) -> Any:
+    """A subclass that creates instances of the lookup itself, so that queries can still be pickled and compared."""
+
+    def create(_: type, *args: Any, **kwargs: Any) -> Any:
+        created = lookup(*args, **kwargs)
+        created.rhs = _as_bytes(created.rhs)
+        return created
+
+    return type(lookup.__name__, (lookup,), {"__new__": create})
+
+
+def _as_bytes(value: Any) -> Any:
+    """The right side of a lookup with bytes in place of its timestamps."""
+    if isinstance(value, Timestamp):
+        return value.to_bytes()
+    if type(value) is list:
+        return [_as_bytes(each) for each in value]
+    if type(value) is Value and isinstance(value.value, Timestamp):
+        return Value(value.value, TimestampField())
+    if isinstance(value, ExpressionList):
+        value = value.copy()
+        value.set_source_expressions(_as_bytes(value.get_source_expressions()))
+    return value
 
 
 def _restored(text: str) -> str:
