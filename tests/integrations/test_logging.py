@@ -22,6 +22,7 @@ import flocktime.integrations.refusals
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.integrations._records import stamp
 from flocktime.integrations.logging import EventBufferHandler, TimestampHandler, hand_on
+from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending, together
 from tests.support import environment
 
@@ -316,6 +317,52 @@ def test_a_text_has_the_timestamp_of_its_record(form: str, own: bool, logger: lo
     lines = reader.result()
     assert len(lines) == 1_500
     assert [text for text, _ in lines] == [expected for _, expected in lines]
+
+
+@pytest.mark.parametrize("form", [None, "{message}", "{flocktime} {message}", "{flocktime.logical} {message}"])
+@pytest.mark.parametrize("copies", [False, True])
+def test_an_overridden_prepare_runs_once(form: str | None, copies: bool, logger: logging.Logger) -> None:
+    """Its changes are in the record once, whether it makes them before or after formatting, and with the final timestamp."""
+    calls = []
+
+    class Own(EventBufferHandler):
+        def prepare(self, record: logging.LogRecord) -> Any:
+            calls.append(record)
+            record.msg = f"[tenant] {record.msg}"
+            if copies:
+                record = super().prepare(record)
+            else:
+                record.msg, record.args = self.format(record), None
+            record.msg += "!"
+            return record
+
+    buffer = EventBuffer(5, clock=Clock(source=ManualSource(1_795_400_000_000_000)))
+    logger.addHandler(Own(buffer))
+    logger.handlers[0].setFormatter(None if form is None else logging.Formatter(form, style="{"))
+    logger.info("low on %s", "paper")
+    at, record = buffer.pop()
+    assert record.getMessage() == (form or "{message}").format(flocktime=at, message="[tenant] low on paper") + "!"
+    assert len(calls) == 1
+
+
+def test_what_prepare_derives_has_the_final_timestamp(logger: logging.Logger) -> None:
+    """With a formatter, ``prepare`` may copy the timestamp or its texts to other attributes."""
+
+    class Own(EventBufferHandler):
+        def prepare(self, record: Any) -> Any:
+            record.at, record.text, record.digits = (
+                record.flocktime,
+                f"at {record.flocktime}",
+                record.flocktime.to_hex(),
+            )
+            return super().prepare(record)
+
+    buffer = EventBuffer(5)
+    logger.addHandler(Own(buffer))
+    logger.handlers[0].setFormatter(logging.Formatter())
+    logger.info("")
+    at, record = buffer.pop()
+    assert (record.flocktime, record.at, record.text, record.digits) == (at, at, f"at {at}", at.to_hex())
 
 
 def test_arguments_become_text_once(logger: logging.Logger) -> None:

@@ -18,13 +18,14 @@ from flocktime import Timestamp
 class TimestampText(str):
     """``str(timestamp)`` that formats like the timestamp, also with ``"{flocktime.node:x}"`` and ``"%(flocktime)d"``."""
 
-    __slots__ = ("message", "timestamp")
+    __slots__ = ("lines", "message", "timestamp")
+    lines: list[tuple[logging.LogRecord, str]] | None  # what was formatted with it, if it is provisional
     message: tuple[Any, Any, str] | None  # of the record, which has no other place that exporters do not read
     timestamp: Timestamp
 
     def __new__(cls, timestamp: Timestamp, message: tuple[Any, Any, str] | None = None) -> TimestampText:
         text = super().__new__(cls, timestamp)
-        text.message, text.timestamp = message, timestamp
+        text.lines, text.message, text.timestamp = None, message, timestamp
         return text
 
     def __getattr__(self, name: str) -> Any:

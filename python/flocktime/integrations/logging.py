@@ -30,7 +30,7 @@ from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
 from flocktime.events.waiting import Deadline, wait
 from flocktime.integrations._carriers import clock_and_flock
-from flocktime.integrations._drafts import Draft
+from flocktime.integrations._drafts import Draft, formatted
 from flocktime.integrations._records import stamp
 from flocktime.integrations.refusals import is_new
 
@@ -290,8 +290,12 @@ class EventBufferHandler(_Handler):
         if waker is not None:
             waker.put(None)
 
+    def format(self, record: logging.LogRecord) -> str:
+        """The text of a record."""
+        return formatted(self, record)
+
     def prepare(self, record: logging.LogRecord) -> Any:
-        """The object that is put into the buffer for a record."""
+        """The object that is put into the buffer for a record. It is called once for each record."""
         return QueueHandler.prepare(self, record)  # type: ignore[arg-type]  # it needs only the methods of Handler
 
     def _draft(self, record: logging.LogRecord) -> Draft:
@@ -301,7 +305,7 @@ class EventBufferHandler(_Handler):
         if early:
             with suppress(ClockError):  # ``push`` will report it
                 stamp(record, self.buffer.clock.now())
-        return Draft(record, self.prepare, early)
+        return Draft(record, self, early)
 
     def handle(self, record: logging.LogRecord) -> bool:
         """Filter and emit a record. No lock is needed, and none is taken: ``close`` waits for a thread that may log."""
