@@ -1,7 +1,9 @@
-"""Writes what the installed flocktime stores and sends to a new folder: ``python -P tests/compatibility/record.py FOLDER``.
+"""Records the installed release in a new folder.
 
-It runs a small flock with sockets on loopback, and kills the process that has a host page. README.md describes the files.
-It needs a compiled flocktime of any version from ``1c14c8c`` on, and nothing else.
+    PYTHONPATH=. python -P -m tests.compatibility.record FOLDER CHECKOUT
+
+CHECKOUT is the repository at the commit of the release, from which the examples are taken. The recorder runs a small flock
+with sockets on loopback, and kills the process that has a host page. README.md describes the files.
 """
 
 from __future__ import annotations
@@ -24,6 +26,9 @@ from typing import Any
 
 from flocktime import Clock, Flock, Timestamp
 from flocktime.integrations.headers import inject
+from flocktime.order import VersionVector
+from tests.compatibility import behaviour, kafka_job, modules, surface, traces
+from tests.compatibility.comparison import Surface
 
 ROUND_S = 0.1
 PATIENCE_S = 60.0
@@ -174,22 +179,29 @@ def examples(root: Path) -> bytes:
     return gzip.compress("".join(found).encode(), mtime=0)
 
 
-def main(folder: Path) -> None:
+def write_list(path: Path, found: Surface) -> None:
+    """Write a surface with one name on each line."""
+    path.write_text(json.dumps(surface.without_repetitions(found), indent=0, sort_keys=True) + "\n")
+
+
+def record_api(folder: Path) -> None:
+    """Write the modules, the names and the defaults."""
+    (folder / "modules.txt").write_text("".join(f"{name}\n" for name in modules.modules_without_underscore()))
+    write_list(folder / "surface.json", surface.read_surface({}))
+    write_list(folder / "defaults.json", surface.read_defaults({}))
+
+
+def main(folder: Path, checkout: Path) -> None:
     """Write all files."""
     folder.mkdir()  # fails if it exists: stored files are never written again
     key = folder / "flock.key"
     key.write_text(command("key", "new", stdout=subprocess.PIPE).communicate()[0])
     key.chmod(0o600)
-    (folder / "examples.md.gz").write_bytes(examples(Path(__file__).parents[2]))
+    (folder / "examples.md.gz").write_bytes(examples(checkout))
     headers, signed = record_flock(folder, key)
     _, unsigned = record_flock(folder, None)
     (folder / "packets.txt").write_text("".join(f"{packet.hex()}\n" for packet in [*unsigned, *signed]))
-    try:
-        from flocktime.order import VersionVector
-    except ImportError:  # versions without causal order
-        pass
-    else:
-        headers["flocktime-after"] = VersionVector(AFTER).to_header()
+    headers["flocktime-after"] = VersionVector(AFTER).to_header()
     (folder / "headers.json").write_text(json.dumps(headers, indent=1) + "\n")
 
     clock = Clock()
@@ -207,7 +219,12 @@ def main(folder: Path) -> None:
             "replay", "--json", "shop.log", "--output", output, cwd=temporary, stdout=subprocess.DEVNULL
         ).wait()
         assert code == 0
+    (folder / "kafka.json").write_text(json.dumps(kafka_job.commit_within_a_window(), indent=1) + "\n")
+    for name in traces.FORMATS:
+        (folder / f"corrected.{name}.json").write_text(traces.corrected(name) + "\n")
+    record_api(folder)
+    behaviour.record(folder)
 
 
 if __name__ == "__main__":
-    main(Path(sys.argv[1]))
+    main(Path(sys.argv[1]), Path(sys.argv[2]))

@@ -19,8 +19,10 @@ from flocktime import Clock, Flock, Timestamp
 from flocktime.cli.main import main
 from flocktime.integrations.headers import extract
 from flocktime.order import VersionVector
+from flocktime.replay import read_log
 from flocktime.testing import ManualSource
 from tests.cli.test_status import server
+from tests.compatibility import kafka_job, traces
 from tests.compatibility.record import AFTER, LOG, forms
 
 HERE = Path(__file__).parent
@@ -127,3 +129,42 @@ def test_merged_log(file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch)
     merged = [json.loads(line) for line in Path("merged.jsonl").read_text().splitlines()]
     former = [json.loads(line) for line in file.read_text().splitlines()]
     assert [{key: event.get(key) for key in old} for event, old in zip(merged, former, strict=True)] == former
+
+
+@stored("kafka.json")
+def test_kafka_job_resumes(file: Path) -> None:
+    """A job resumes at a stored commit within a window: it counts the whole window, and repeats no earlier window."""
+    with kafka_job.running(kafka_job.Broker(commit=json.loads(file.read_text()))) as results:
+        _, panes = next(results)
+    assert [(pane.start, pane.value) for pane in panes] == [(kafka_job.START_MS + 60_000, {"n": 3})]
+
+
+@stored("kafka.json")
+def test_kafka_commit_is_the_same(file: Path) -> None:
+    """A job commits the same offset and metadata, so a member of that release can take the partition over."""
+    assert kafka_job.commit_within_a_window() == json.loads(file.read_text())
+
+
+@stored("kafka.json")
+def test_kafka_commit_of_a_later_format(file: Path) -> None:
+    """Metadata with an unknown version is refused, and the commit stays as it is."""
+    commit = json.loads(file.read_text())
+    commit["metadata"] = commit["metadata"].replace("flocktime/1 ", "flocktime/99 ")
+    broker = kafka_job.Broker(commit=dict(commit))
+    with kafka_job.running(broker) as results, pytest.raises(ValueError, match="flocktime/99"):
+        next(results)
+    assert broker.commit == commit
+
+
+@pytest.mark.parametrize(
+    "file", sorted(HERE.glob("*/corrected.*.json")), ids=lambda file: f"{file.parent.name}-{file.stem}"
+)
+def test_corrected_trace(file: Path, tmp_path: Path) -> None:
+    """The recorded times are restored from the marks of a corrected trace, and ``deskew`` writes the same marks."""
+    name = file.stem.removeprefix("corrected.")
+    original = tmp_path / "original.json"
+    original.write_text(traces.recorded(name))
+    assert json.loads(file.read_text()) != json.loads(original.read_text())
+    times = [[(event.process, event.wall_us) for event in read_log(path).events] for path in (file, original)]
+    assert times[0] == times[1]
+    assert json.loads(traces.corrected(name)) == json.loads(file.read_text())

@@ -1,26 +1,90 @@
-"""Programs that were written for an earlier version find all names that they use."""
+"""Programs that were written for an earlier version find all names and defaults that they use."""
 
 from __future__ import annotations
 
-import json
-from pathlib import Path
+import re
+import sys
 
 import pytest
 
-from tests.compatibility.surface import missing, read_surface
+from flocktime import BACKEND
+from tests.compatibility import accepted
+from tests.compatibility.comparison import Surface, changed, missing
+from tests.compatibility.modules import imported, modules_without_underscore, public_modules
+from tests.compatibility.releases import HERE, RELEASES, of_all_releases, stored
+from tests.compatibility.surface import COMPILED_GROUPS, read_defaults, read_surface
+from tests.support import ROOT
 
-pytestmark = pytest.mark.processes
+pytestmark = pytest.mark.filterwarnings("ignore::DeprecationWarning")  # The tests read all former names.
 
 
-@pytest.mark.filterwarnings("ignore::DeprecationWarning")  # it reads all former names
-@pytest.mark.parametrize(
-    "file", sorted(Path(__file__).parent.glob("*/surface.json")), ids=lambda file: file.parent.name
-)
-def test_nothing_is_missing(file: Path) -> None:
-    """All names of that version are there, and what fitted them still fits. README.md says how to accept a break."""
-    stored = json.loads(file.read_text())
-    gone = missing(stored, read_surface(stored))
+@pytest.fixture(scope="module")
+def surface() -> Surface:
+    """The present surface. It is read once, because that runs commands."""
+    return read_surface(of_all_releases("surface.json"))
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("release", RELEASES)
+def test_nothing_is_missing(release: str, surface: Surface) -> None:
+    """All groups and names of a release are there, and calls that fitted still fit. README.md says how to accept a break."""
+    old = stored(release, "surface.json")
+    if BACKEND == "pure":
+        old = {group: names for group, names in old.items() if group not in COMPILED_GROUPS}
+    gone = missing(old, surface)
     assert not gone, "\n" + "\n".join(gone)
+
+
+@pytest.mark.parametrize("release", RELEASES)
+def test_defaults_are_the_same(release: str) -> None:
+    """Each parameter and option keeps its default, except for accepted changes, which must still be changes."""
+    releases = {each: stored(each, "defaults.json") for each in RELEASES}
+    differences = changed(release, releases, read_defaults(releases[release]), accepted.DEFAULTS)
+    assert not differences, "\n" + "\n".join(differences)
+
+
+def test_public_modules_list_their_names() -> None:
+    """Each module that the policy calls public exists, is listed once, and has an ``__all__``."""
+    names = public_modules()
+    assert "flocktime" in names
+    assert len(names) == len(set(names))
+    assert [name for name in names if not hasattr(imported(name), "__all__")] == []
+
+
+def test_documented_modules_are_public() -> None:
+    """Each module that the documentation or an example imports from is on the list of public modules."""
+    files = [ROOT / "README.md", *ROOT.glob("docs/*.md"), *ROOT.glob("examples/*/*.md"), *ROOT.glob("examples/*/*.py")]
+    modules = set(modules_without_underscore())
+    used = set()
+    for file in files:
+        text = file.read_text(encoding="utf-8")
+        used.update(re.findall(r"\b(?:from|import) (flocktime(?:\.\w+)+)", text))
+        for package, names in re.findall(r"\bfrom (flocktime[\w.]*) import ([\w, ]+)", text):
+            unlisted = set(re.findall(r"\w+", names)) - set(getattr(imported(package), "__all__", ()))
+            used.update(modules & {f"{package}.{name}" for name in unlisted})
+    assert "flocktime.stream.kafka" in used
+    assert used - set(public_modules()) == set()
+
+
+def test_new_internal_modules_begin_with_an_underscore() -> None:
+    """A module without an underscore is public, or was in a release, or is below ``cli``."""
+    released = {name for release in RELEASES for name in (HERE / release / "modules.txt").read_text().split()}
+    new = set(modules_without_underscore()) - released - set(public_modules())
+    assert not new, "begin these names with an underscore, or list them in docs/compatibility.md"
+
+
+def test_a_missing_group_is_reported() -> None:
+    """A command or module that is gone as a whole is a break, even if it had no names."""
+    old: Surface = {"$ flocktime demo": {"--json": None}, "flocktime.integrations": {}}
+    assert missing(old, {}) == ["$ flocktime demo: is gone as a whole", "flocktime.integrations: is gone as a whole"]
+
+
+def test_a_missing_package_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A module whose third-party package is absent cannot be compared, so it is never skipped."""
+    monkeypatch.delitem(sys.modules, "flocktime.stream.kafka", raising=False)
+    monkeypatch.setitem(sys.modules, "confluent_kafka", None)
+    with pytest.raises(ModuleNotFoundError, match="confluent_kafka"):
+        imported("flocktime.stream.kafka")
 
 
 @pytest.mark.parametrize(

@@ -1,0 +1,105 @@
+"""The accepted differences between a release and the present version, each with its reason.
+
+A reason is a corrected result, an entry of the upgrade notes in CHANGELOG.md, or a rule of docs/compatibility.md. An entry
+whose difference no longer occurs fails its test, so remove it then.
+"""
+
+from __future__ import annotations
+
+from typing import NamedTuple
+
+
+class Accepted(NamedTuple):
+    """Stored values that differ today for one reason.
+
+    Attributes:
+        releases: the releases that have recorded the other values, separated by spaces.
+        group: a program in ``behaviour.json``, or a group in ``defaults.json``.
+        names: the labels of the program's results, or the names in the group.
+        reason: why the difference is accepted.
+        now: the present value. It is needed only if no other release has recorded that value.
+    """
+
+    releases: str
+    group: str
+    names: list[str]
+    reason: str
+    now: str | None = None
+
+
+def _of(folds: str, *columns: str) -> list[str]:
+    """Labels such as ``min of bytes``."""
+    return [f"{fold} of {column}" for fold in folds.split() for column in columns]
+
+
+_NUMPY = "upgrade notes: folds return Python's numbers for those of NumPy"
+_DIGITS = "upgrade notes: text that shows a number is a number in sum, mean, min and max"
+_NAN = "upgrade notes: NaN is a missing value"
+
+RESULTS = [
+    Accepted("1c14c8c", "timestamps.parsing", ["UUID of epoch 3"], "upgrade notes: from_uuid refuses epochs above 0"),
+    Accepted(
+        "1c14c8c 22ee348",
+        "serialisers.pydantic_fallback",
+        ["own fallback"],
+        "upgrade notes: pydantic writes a timestamp as text, and does not call a fallback for it",
+    ),
+    Accepted("22ee348", "folds.sum_and_mean", _of("sum mean", "NumPy integers", "NumPy floats"), _NUMPY),
+    Accepted("22ee348", "folds.min_and_max", _of("min max", "NumPy integers", "NumPy floats"), _NUMPY),
+    Accepted("22ee348", "folds.other_folds", ["collect"], _NUMPY),
+    Accepted("22ee348", "folds.sum_and_mean", _of("sum mean", "digits"), _DIGITS),
+    Accepted("22ee348", "folds.min_and_max", _of("min max", "digits"), _DIGITS),
+    Accepted("22ee348", "folds.sum_and_mean", _of("sum mean", "some NaN"), _NAN),
+    Accepted("22ee348", "folds.min_and_max", _of("min max", "some NaN"), _NAN),
+    Accepted("22ee348", "windows.keys", ["key nan"], _NAN),
+    Accepted("22ee348", "folds.sum_and_mean", ["mean of decimals"], "upgrade notes: the mean of Decimals is a float"),
+    Accepted("22ee348", "folds.sum_and_mean", ["mean of durations"], "corrected result: it raised an error"),
+    Accepted("22ee348", "logs.at_once", ["in vars", "behind a SocketHandler"], "upgrade notes: the timestamp is text"),
+    Accepted("22ee348", "logs.with_a_thread", ["close closes the buffer"], "upgrade notes: the buffer stays open"),
+    Accepted(
+        "cd68a89",
+        "folds.min_and_max",
+        _of("min max", "ISO text", "codes", "tuples", "bytes"),
+        "corrected result: values that are not numbers were put aside",
+    ),
+    Accepted("cd68a89", "folds.sum_and_mean", _of("sum mean", "arrays"), "corrected result: arrays were put aside"),
+    Accepted("cd68a89", "windows.sql", ["min and max of text"], "corrected result: the statement failed"),
+    Accepted("cd68a89", "logs.own_prepare", ["changes the record"], "corrected result: prepare ran twice"),
+    Accepted("cd68a89", "serialisers.celery", ["registered type"], "corrected result: the registration was ignored"),
+    Accepted("cd68a89", "serialisers.flask", ["registered tag of a session"], "corrected result: the tag was ignored"),
+    Accepted(
+        "cd68a89",
+        "databases.django_field",
+        ["range with a column, sent to PostgreSQL", "in with a column, sent to PostgreSQL"],
+        "corrected result: the query failed",
+    ),
+]
+
+_LIMITS = "corrected result: OTLP lines of any size are read now, and other files have the same limits as before"
+_SCENARIOS = "upgrade notes: Bar and Row take the arguments of Limit and Scenario"
+
+DEFAULTS = [
+    Accepted("1c14c8c 22ee348", "$ flocktime replay", ["--max-events", "--max-mib"], _LIMITS),
+    Accepted("22ee348", "$ flocktime tail", ["--max-events", "--max-mib"], _LIMITS),
+    Accepted(
+        "1c14c8c",
+        "$ flocktime demo",
+        ["--seconds", "--services", "--delay", "--jitter", "--asymmetry", "--loss"],
+        "upgrade notes: the demo runs for 10 s, and the options of its simulated network have no effect",
+    ),
+    Accepted(
+        "1c14c8c",
+        "flocktime.flock",
+        ["FlockStatus(ahead_us)"],
+        "not promised: only flocktime creates a status",
+        now="gone",
+    ),
+    Accepted(
+        "1c14c8c",
+        "flocktime.simulation",
+        ["Bar(equals)", "Bar(most)", "Bar(within)", "Row(large)"],
+        _SCENARIOS,
+        now="gone",
+    ),
+    Accepted("1c14c8c", "flocktime.simulation", ["Row(group)"], _SCENARIOS, now="''"),
+]

@@ -1,0 +1,110 @@
+"""Runs the programs in ``programs/`` with the installed flocktime, and describes their results with their types.
+
+    PYTHONPATH=. python -P -m tests.compatibility.behaviour           print the results as JSON
+    PYTHONPATH=. python -P -m tests.compatibility.behaviour FOLDER    add the results that FOLDER/behaviour.json lacks
+
+Programs configure Django and register serialisers, so they need a process of their own.
+"""
+
+from __future__ import annotations
+
+import importlib
+import inspect
+import json
+import pkgutil
+import sys
+import traceback
+import warnings
+from collections.abc import Callable, Iterator, Mapping
+from datetime import date, timedelta
+from decimal import Decimal
+from fractions import Fraction
+from pathlib import Path
+from types import ModuleType
+from uuid import UUID
+
+from flocktime import BACKEND, Timestamp
+from tests.compatibility import programs
+from tests.compatibility.comparison import Surface
+
+#: The files of programs that need the compiled backend. No other results may be absent on the pure-Python backend.
+COMPILED_FILES = ("flocks",)
+
+
+def describe(value: object) -> str:
+    """A value as text that shows its type, and that is the same with all versions of Python and of other packages."""
+    kind = type(value)
+    if value is None or kind in (bool, int, float, str, bytes, programs.Raised):
+        return repr(value)
+    if kind is list:
+        return f"[{_contents(value)}]"
+    if kind is tuple:
+        return f"({_contents(value)})"
+    if kind is dict:
+        return f"{{{_contents(value)}}}"
+    return f"{kind.__name__}({_contents(value)})"
+
+
+def _contents(value: object) -> str:
+    if isinstance(value, Mapping):
+        return ", ".join(f"{describe(key)}: {describe(each)}" for key, each in value.items())
+    if isinstance(value, list | tuple):
+        return ", ".join(map(describe, value))
+    if isinstance(value, set | frozenset):
+        return ", ".join(sorted(map(describe, value)))
+    if isinstance(value, Timestamp | Decimal | Fraction | UUID | str | date | timedelta):
+        return str(value)
+    if hasattr(value, "tolist"):  # An array or a number of NumPy.
+        return describe(value.tolist())
+    return "..."  # Other objects may get more attributes, so a program yields each attribute that it relies on.
+
+
+def run_programs() -> tuple[Surface, dict[str, str]]:
+    """Run all programs.
+
+    Returns:
+        The results by program and label, and the traceback of each program or file that has failed.
+    """
+    results: Surface = {}
+    failures: dict[str, str] = {}
+    for file in pkgutil.iter_modules(programs.__path__):
+        if BACKEND == "pure" and file.name in COMPILED_FILES:
+            continue
+        try:
+            module = importlib.import_module(f"{programs.__name__}.{file.name}")
+        except ImportError:
+            failures[file.name] = traceback.format_exc()
+            continue
+        for program in _programs(module):
+            name = f"{file.name}.{program.__name__}"
+            try:
+                with warnings.catch_warnings(action="ignore"):
+                    results[name] = {label: describe(value) for label, value in program()}
+            except Exception:
+                failures[name] = traceback.format_exc()
+    return results, failures
+
+
+def _programs(module: ModuleType) -> Iterator[Callable[[], programs.Results]]:
+    for name, value in inspect.getmembers(module):
+        if inspect.isgeneratorfunction(value) and value.__module__ == module.__name__ and not name.startswith("_"):
+            yield value
+
+
+def record(folder: Path) -> None:
+    """Add results to the file of a release. Stored results never change, and a program that fails is left out."""
+    file = folder / "behaviour.json"
+    stored = json.loads(file.read_text()) if file.exists() else {}
+    results, failures = run_programs()
+    for name, labels in results.items():
+        stored[name] = labels | stored.get(name, {})
+    file.write_text(json.dumps(stored, indent=0, sort_keys=True) + "\n")
+    for name, failure in failures.items():
+        print(f"not recorded: {name}: {failure.splitlines()[-1]}", file=sys.stderr)
+
+
+if __name__ == "__main__":
+    if len(sys.argv) > 1:
+        record(Path(sys.argv[1]))
+    else:
+        print(json.dumps(run_programs(), indent=0))

@@ -1,0 +1,82 @@
+"""Programs over the public API return the same values, of the same types, as with each release."""
+
+from __future__ import annotations
+
+import json
+import os
+import subprocess
+import sys
+from collections import namedtuple
+from decimal import Decimal
+
+import pytest
+
+from flocktime import BACKEND
+from tests.compatibility import accepted
+from tests.compatibility.behaviour import COMPILED_FILES, describe
+from tests.compatibility.comparison import Surface, changed
+from tests.compatibility.releases import RELEASES, stored
+from tests.support import ROOT
+
+
+def recorded(release: str) -> Surface:
+    """The results of a release that this backend must reproduce."""
+    found = stored(release, "behaviour.json")
+    if BACKEND == "pure":
+        return {name: results for name, results in found.items() if name.partition(".")[0] not in COMPILED_FILES}
+    return found
+
+
+@pytest.fixture(scope="module")
+def results() -> Surface:
+    """The present results of all programs. No program may fail."""
+    path = os.pathsep.join(filter(None, [str(ROOT), os.environ.get("PYTHONPATH")]))
+    command = [sys.executable, "-P", "-m", "tests.compatibility.behaviour"]
+    done = subprocess.run(command, env=os.environ | {"PYTHONPATH": path}, capture_output=True, text=True, check=False)
+    assert done.returncode == 0, done.stderr
+    found, failures = json.loads(done.stdout)
+    assert not failures, "\n" + "\n".join(f"{name}: {failure}" for name, failure in failures.items())
+    return found
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("release", RELEASES)
+def test_results_are_the_same(release: str, results: Surface) -> None:
+    """Each recorded result is the same today, or its difference is accepted. README.md says how to accept one."""
+    differences = changed(release, {each: recorded(each) for each in RELEASES}, results, accepted.RESULTS)
+    assert not differences, "\n" + "\n".join(differences)
+
+
+@pytest.mark.processes
+def test_each_result_is_recorded(results: Surface) -> None:
+    """A result that no release has recorded guards nothing."""
+    known = {(name, label) for release in RELEASES for name, labels in recorded(release).items() for label in labels}
+    assert [(name, label) for name, labels in results.items() for label in labels if (name, label) not in known] == []
+
+
+def test_descriptions_show_types() -> None:
+    """Values that are equal in Python differ in their descriptions if their types differ, at any depth."""
+    point = namedtuple("point", "x")
+    values = [1, 1.0, True, Decimal(1), "1", b"1", [1], [1.0], (1,), point(1), {1}, frozenset({1}), {1: 1}, {1: True}]
+    assert len({describe(value) for value in values}) == len(values)
+
+
+@pytest.mark.parametrize(
+    ("first", "second", "today", "entry", "problem"),
+    [
+        ("1", "1", "1", None, None),
+        ("1", "1", "1.0", None, "was 1, is 1.0"),
+        ("1", "2", "2", {}, None),
+        ("1", "1", "2", {"now": "2"}, None),
+        ("1", "2", "1", {}, "is 1 again: remove it from accepted.py"),
+        ("1", "2", "3", {}, "was 1, is 3, which is not the accepted value"),
+        ("1", "1", "3", {"now": "2"}, "was 1, is 3, which is not the accepted value"),
+    ],
+)
+def test_accepted_differences(
+    first: str, second: str, today: str, entry: dict[str, str] | None, problem: str | None
+) -> None:
+    """An entry accepts one present value and no other, and fails once the difference is gone."""
+    releases: dict[str, Surface] = {"first": {"sum": {"a": first}}, "second": {"sum": {"a": second}}}
+    entries = [] if entry is None else [accepted.Accepted("first", "sum", ["a"], "a reason", **entry)]
+    assert changed("first", releases, {"sum": {"a": today}}, entries) == ([f"sum: a: {problem}"] if problem else [])
