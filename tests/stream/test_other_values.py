@@ -15,6 +15,7 @@ import pandas as pd
 import pytest
 
 import flocktime.stream as fs
+from flocktime.stream._extremes import warn_skipped
 
 #: The second one merges a state for each record.
 WINDOWS = pytest.mark.parametrize("window", [fs.Tumbling(60), fs.Sliding(60, every=1), fs.Session(60)], ids=repr)
@@ -83,6 +84,18 @@ def test_other_values_do_not_displace_numbers(other: Any, window: Any) -> None:
     for folds, expected in ((EXTREMES, {"least": 5, "most": 9}), (TOTALS, {"total": 14, "mean": 7})):
         for name, value in expected.items():
             assert folded([None, other, 5, other, 9], {name: folds[name]}, window)[0] == {name: value}
+
+
+@pytest.mark.parametrize(
+    ("fold", "other"), [(fs.max, "5 bar"), (fs.sum, np.array([1, 2])), (fs.mean, np.array([1, 2]))]
+)
+def test_a_skipped_value_is_logged(fold: Any, other: Any, caplog: pytest.LogCaptureFixture) -> None:
+    """It came before the first number of its window, so it could not go to aside."""
+    warn_skipped.cache_clear()
+    for _ in range(2):
+        assert folded([other, 5], {"it": fold("value")}) == ({"it": 5}, [])
+    (message,) = [message for message in caplog.messages if "skip" in message]
+    assert f"numbers and values of type {type(other).__name__}" in message
 
 
 @WINDOWS

@@ -6,7 +6,9 @@ the other values of the window decide between them. The state of any other singl
 
 from __future__ import annotations
 
+import logging
 from collections.abc import Callable
+from functools import cache
 from typing import Any, Final, NamedTuple
 
 from flocktime.stream.columns import number, unlimited
@@ -63,12 +65,25 @@ def merged(earlier: Any, later: Any, is_before: IsBefore) -> Any:
     if earlier is None or later is None:
         return later if earlier is None else earlier
     first_number = _first(_number(earlier), _number(later), is_before)
-    if not (isinstance(earlier, Readings) and isinstance(later, Readings)):
-        return first_number
-    if first_number is not None and isinstance(earlier.value, str) != isinstance(later.value, str):
-        return first_number
-    value = _first(earlier.value, later.value, is_before)
-    return Readings(value, first_number, earlier.is_numeric and later.is_numeric)
+    if isinstance(earlier, Readings) and isinstance(later, Readings):
+        is_same_kind = isinstance(earlier.value, str) == isinstance(later.value, str)
+        if is_same_kind or first_number is None:
+            value = _first(earlier.value, later.value, is_before)
+            return Readings(value, first_number, earlier.is_numeric and later.is_numeric)
+    for state in (earlier, later):
+        if isinstance(state, Readings) and not state.is_numeric:
+            warn_skipped(type(state.value).__name__)
+    return first_number
+
+
+@cache
+def warn_skipped(kind: str) -> None:
+    """Log once for each type that its values were skipped. Their records are already counted, so ``aside`` cannot get them."""
+    logging.getLogger("flocktime.stream").warning(
+        "a column has numbers and values of type %s in one window, so sum, mean, min and max skip the latter: "
+        "convert all values to one type, with a function as the column",
+        kind,
+    )
 
 
 def result_of(state: Any) -> Any:

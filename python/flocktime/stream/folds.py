@@ -14,7 +14,7 @@ from operator import gt, itemgetter, lt
 from typing import Any, Protocol
 
 from flocktime._common.interrupts import raise_interrupt
-from flocktime.stream._extremes import merged, result_of, state_of
+from flocktime.stream._extremes import merged, result_of, state_of, warn_skipped
 from flocktime.stream.columns import EXACT, NUMBERS, Column, check_column, getter, number, plain, unlimited
 
 __all__ = [
@@ -158,7 +158,9 @@ class _Sum(ColumnFold):
             return earlier
         if type(earlier) is not type(later) and _is_array(earlier) != _is_array(later):
             # An array among numbers is a fault, which must not displace the numbers.
-            return _Sum.merge(self, None, later) if _is_array(earlier) else earlier
+            array, total = (earlier, later) if _is_array(earlier) else (later, earlier)
+            warn_skipped(type(array).__name__)
+            return _Sum.merge(self, None, total)
         return _plus(earlier, later)
 
 
@@ -183,7 +185,9 @@ class _Mean(_Sum):
     def merge(self, earlier: Any, later: Any) -> Any:
         (count, total), (later_count, later_total) = earlier, later
         if count and later_count and _is_array(total) != _is_array(later_total):
-            return later if _is_array(total) else earlier  # the numbers, as in a sum
+            array, numbers = (total, later) if _is_array(total) else (later_total, earlier)
+            warn_skipped(type(array).__name__)
+            return numbers  # as in a sum
         return count + later_count, super().merge(total, later_total)
 
     def result(self, state: Any) -> Any:
