@@ -42,6 +42,7 @@ def vector_clocks() -> Results:
     yield "recording", attributes(result.recording, "processes has_times")
     yield "ordered", [(timestamp, event.process, event.wall_us, event.line) for timestamp, event in result.ordered()]
     yield "by wall clock", attributes(result.by_wall_clock, "judged inverted largest_us")
+    yield "containers", [result.ordered(), result.inversions(), result.timestamps, result.recording.events]
     yield "contradictions", result.contradictions
     yield "inversions", [(cause.line, effect.line) for cause, effect in result.inversions()]
     suspects = result.diagnosis.suspects

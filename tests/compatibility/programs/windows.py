@@ -66,6 +66,7 @@ def run_by_hand() -> Results:
     yield "closed by a tick", attributes(pane, "key start end epoch value kind index replaces")
     [late] = run.feed(READINGS[4:])
     yield "late", attributes(late, "position reason windows")
+    yield "nothing is due", [run.feed([]), run.tick(201)]
     yield "finish", run.finish()
     yield "report", attributes(run.report(), "records counted late future bad lead lead_key open")
 
