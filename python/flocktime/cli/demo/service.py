@@ -82,7 +82,10 @@ class Service:
     async def answer(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         """Handle one connection, which brings one request."""
         try:
-            request = json.loads(await reader.readline())
+            line = await reader.readline()
+            if not line:  # a signal has stopped the caller after it connected
+                return
+            request = json.loads(line)
             caller, message, chain = request["caller"], request["message"], request["chain"]
             if caller is not None:  # a request from outside carries no timestamp
                 received = extract(self.clock, request["headers"])
