@@ -15,7 +15,7 @@ import pandas as pd
 import pytest
 
 import flocktime.stream as fs
-from flocktime.stream._extremes import warn_skipped
+from flocktime.stream._extremes import warn_compared_as_text, warn_skipped
 
 #: The second one merges a state for each record.
 WINDOWS = pytest.mark.parametrize("window", [fs.Tumbling(60), fs.Sliding(60, every=1), fs.Session(60)], ids=repr)
@@ -96,6 +96,17 @@ def test_a_skipped_value_is_logged(fold: Any, other: Any, caplog: pytest.LogCapt
         assert folded([other, 5], {"it": fold("value")}) == ({"it": 5}, [])
     (message,) = [message for message in caplog.messages if "skip" in message]
     assert f"numbers and values of type {type(other).__name__}" in message
+
+
+@pytest.mark.parametrize(("values", "warnings"), [(["9", "5 bar", "10"], 1), (["9", "10"], 0), (["A9", "A10"], 0)])
+def test_numbers_compared_as_text_are_logged(
+    values: list[str], warnings: int, caplog: pytest.LogCaptureFixture
+) -> None:
+    """A faulty cell in a CSV column looks like a code, so the user learns once that the window was compared as text."""
+    warn_compared_as_text.cache_clear()
+    for _ in range(2):
+        folded(values, {"it": fs.max("value")})
+    assert sum("compare all of it as text" in message for message in caplog.messages) == warnings
 
 
 @WINDOWS

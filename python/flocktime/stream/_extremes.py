@@ -86,11 +86,24 @@ def warn_skipped(kind: str) -> None:
     )
 
 
+@cache
+def warn_compared_as_text() -> None:
+    """Log once that numbers were compared as text. That is right for codes, and wrong for a CSV column with a faulty cell."""
+    logging.getLogger("flocktime.stream").warning(
+        "a column has text that shows numbers and other text in one window, so min and max compare all of it as text. "
+        "If the column should contain numbers, convert it with a function as the column, which puts other text aside"
+    )
+
+
 def result_of(state: Any) -> Any:
     """The value in the pane."""
     if not isinstance(state, Readings):
         return state
-    return state.number if state.is_numeric else state.value
+    if state.is_numeric:
+        return state.number
+    if state.number is not None:
+        warn_compared_as_text()
+    return state.value
 
 
 def _number(state: Any) -> Any:
