@@ -17,6 +17,7 @@ from flocktime.cli.node.server import StatusServer
 from flocktime.cli.tcp import Address, DeadlineReader
 from flocktime.events.waiting import Deadline
 from flocktime.flock import Flock, FlockStatus
+from tests.addresses import silent_peer
 
 
 @pytest.fixture(autouse=True)
@@ -27,7 +28,7 @@ def _long_timeout(monkeypatch: pytest.MonkeyPatch) -> None:
 
 @pytest.fixture
 def served() -> Iterator[Address]:
-    with Flock("127.0.0.1:0", ["127.0.0.1:9"], name="served") as flock:
+    with Flock("127.0.0.1:0", [silent_peer()], name="served") as flock:
         server = StatusServer(Address("127.0.0.1", 0), flock)
         yield server.address
         server.close()

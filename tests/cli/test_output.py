@@ -14,6 +14,7 @@ import pytest
 
 from flocktime.cli import main as command
 from flocktime.cli.console import MissingExtra
+from tests.addresses import refusing_server
 from tests.support import environment, needs_compiled_backend
 
 FLOCKTIME = [sys.executable, "-P", "-m", "flocktime"]
@@ -86,7 +87,7 @@ def test_error_handlers_of_streams(errors: str, kept: bool, monkeypatch: pytest.
     [
         (["key", "new"], 0),
         (["inspect", "0x10"], 0),
-        (["status", "127.0.0.1:1"], 2),
+        (["status", refusing_server()], 2),
         (["node", "--listen", "nowhere", "--no-steer", "--page", "page"], 2),
     ],
     ids=lambda value: value[0] if isinstance(value, list) else None,

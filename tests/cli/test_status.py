@@ -28,6 +28,7 @@ from flocktime.cli.status import InvalidStatus, Unreachable, ask, parse_status
 from flocktime.cli.tcp import Address, parse_address
 from flocktime.events import waiting
 from flocktime.flock import Flock
+from tests.addresses import refusing_server
 from tests.cli.statuses import FULL
 from tests.support import environment
 from tests.unit.flocks import TIMEOUT_S, flocks, status_with
@@ -208,7 +209,8 @@ def test_slow_answers_time_out(monkeypatch: pytest.MonkeyPatch) -> None:
 
 def test_all_addresses_are_tried_before_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
     """The timeout covers all addresses of a host name together."""
-    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", 1))] * 50
+    port = int(refusing_server().rpartition(":")[2])
+    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port))] * 50
     monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: found)
     now_s = iter(range(1000))
     monkeypatch.setattr(waiting, "monotonic", lambda: float(next(now_s)))

@@ -11,7 +11,7 @@ Blocks of one document share a namespace, in order. The word after ``python`` sa
 - ``skip``: it cannot run alone.
 
 Of ``console`` blocks only the commands that begin with ``$ flocktime`` run, with their output compared. Other languages do
-not run.
+not run. Peers at fixed ports are replaced with sockets of the test.
 """
 
 from __future__ import annotations
@@ -31,6 +31,7 @@ import pytest
 from tools.absolute_links import README, absolute
 
 import flocktime
+from tests.addresses import with_own_peers
 from tests.support import ROOT, environment
 from tests.unit.flocks import until
 
@@ -77,12 +78,13 @@ def run(block: Block, namespace: dict[str, Any], folder: Path) -> None:
     """Run one block in the namespace of its document."""
     where = f"{block.path.name}, line {block.line}"
     assert block.mode in MODES, f"{where}: unknown mode {block.mode}"
+    source = with_own_peers(block.code)
     if block.mode == "test":
         _run_as_tests(block, folder)
     elif block.mode == "file":
         (folder / block.code.partition("\n")[0].removeprefix("# ")).write_text(block.code, encoding="utf-8")
     elif ">>> " in block.code:
-        examples = doctest.DocTestParser().get_doctest(block.code, namespace, where, str(block.path), block.line - 1)
+        examples = doctest.DocTestParser().get_doctest(source, namespace, where, str(block.path), block.line - 1)
         report: list[str] = []
         runner = doctest.DocTestRunner(optionflags=doctest.ELLIPSIS | doctest.IGNORE_EXCEPTION_DETAIL)
         runner.run(examples, out=report.append, clear_globs=False)
@@ -90,7 +92,7 @@ def run(block: Block, namespace: dict[str, Any], folder: Path) -> None:
         assert runner.failures == 0, f"{where}:\n{''.join(report)}"
     else:
         # Blank lines in front: what goes wrong is reported with the line of the document.
-        code = compile("\n" * (block.line - 1) + block.code, str(block.path), "exec", dont_inherit=True)
+        code = compile("\n" * (block.line - 1) + source, str(block.path), "exec", dont_inherit=True)
         if block.code.startswith(READS_STATUS):
             until(lambda: _holds(code, namespace))
         else:

@@ -14,6 +14,7 @@ import pytest
 from flocktime import DriftError, EpochError, FlockError, HeaderError, InvalidKey, Timestamp
 from flocktime.flock import Flock, FlockStatus, new_key
 from flocktime.testing import SkewedSource
+from tests.addresses import silent_peer
 from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together, until
 
 HERE = "127.0.0.1:0"
@@ -260,7 +261,7 @@ def test_callable_peers() -> None:
         wait_for_calls(_drained(asked) + 3)
         assert flock.status().peers_error is None
         with pytest.raises(FlockError, match="peers is a callable"):
-            flock.set_peers(["127.0.0.1:9"])
+            flock.set_peers([silent_peer()])
         assert len(flock.status().peers) == 3
 
 
@@ -275,9 +276,9 @@ def test_set_peers_is_all_or_nothing() -> None:
     with flocks(4) as members:
         together(members)
         with pytest.raises(ValueError, match="nowhere"):
-            members[0].set_peers(["127.0.0.1:9", "nowhere"])
+            members[0].set_peers([silent_peer(), "nowhere"])
         with pytest.raises(TypeError, match="not a single one"):
-            members[0].set_peers("127.0.0.1:9")
+            members[0].set_peers(silent_peer())
         members[0].ready(0)
         members[0].set_peers(["[::1]:9"])
 
@@ -286,7 +287,7 @@ def test_peers_need_a_socket() -> None:
     """A flock without a socket refuses a list of peers, but not an empty one."""
     with Flock(name="one") as flock:
         with pytest.raises(ValueError, match="peers cannot be given without listen"):
-            flock.set_peers(["127.0.0.1:9"])
+            flock.set_peers([silent_peer()])
         flock.set_peers([])
 
 

@@ -18,6 +18,7 @@ import pytest
 from flocktime import Clock, ClockError, FlockError, NotReady, Timestamp
 from flocktime.flock import Flock, new_key
 from flocktime.testing import SkewedSource
+from tests.addresses import silent_peer
 from tests.processes.children import forked
 from tests.support import environment, needs_compiled_backend
 from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, let_close_wait, status_with, together
@@ -40,7 +41,7 @@ def test_ready_once_synchronised() -> None:
 
 def test_ready_with_a_timeout() -> None:
     """``NotReady`` has the state and the number of peers. The timeout is seconds or a ``timedelta``."""
-    with Flock(HERE, peers=["127.0.0.1:9"], round=ROUND_S) as flock:
+    with Flock(HERE, peers=[silent_peer()], round=ROUND_S) as flock:
         for timeout in (0, 0.0, timedelta(milliseconds=1), -1):
             with pytest.raises(NotReady, match=r"not synchronised after .* s: \w+, 0 of \d+ peers heard, 0 voted"):
                 flock.ready(timeout)
@@ -113,7 +114,7 @@ def test_closing(monkeypatch: pytest.MonkeyPatch) -> None:
             lambda: flock.rotate(new_key(1)),
             lambda: flock.receive("x"),
             lambda: flock.reply("x"),
-            lambda: flock.set_peers(["127.0.0.1:9"]),
+            lambda: flock.set_peers([silent_peer()]),
         ]
         for call in calls:
             with pytest.raises(FlockError, match="stopped"):
@@ -131,7 +132,7 @@ def test_closing_does_not_wait_for_a_hanging_callable() -> None:
             return answer
         asked.set()
         release.wait(TIMEOUT_S)
-        return ["127.0.0.1:9"]
+        return [silent_peer()]
 
     flock = Flock(HERE, find, resolve_every=0.01)
     assert asked.wait(TIMEOUT_S)
@@ -163,7 +164,7 @@ def test_a_forked_child_is_detached(tmp_path: Path) -> None:
                 lambda: flock.ready(1),
                 lambda: flock.header("x"),
                 lambda: flock.rotate(new_key(1)),
-                lambda: flock.set_peers(["127.0.0.1:9"]),
+                lambda: flock.set_peers([silent_peer()]),
                 lambda: flock.on_state(print),
             ]
             for call in calls:
@@ -212,7 +213,7 @@ def test_a_program_that_does_not_close_its_flock() -> None:
     program = (
         "import logging\nfrom flocktime import Flock\n"
         "logging.disable(logging.WARNING)\n"  # on a busy machine, the member notices that no peer answers
-        f"flock = Flock('{HERE}', lambda: ['127.0.0.1:9'], round=0.01, resolve_every=0.01)\n"
+        f"flock = Flock('{HERE}', lambda: ['{silent_peer()}'], round=0.01, resolve_every=0.01)\n"
         "flock.on_state(lambda change: None)\n"
         "print(flock.clock.now() < flock.clock.now())\n"
     )

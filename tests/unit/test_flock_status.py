@@ -12,6 +12,7 @@ from flocktime.cli.status import parse_status
 from flocktime.cli.status_text import state_text
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
+from tests.addresses import silent_peer
 from tests.unit.flocks import ROUND_S, introduce, status_with, until
 
 HERE = "127.0.0.1:0"
@@ -38,7 +39,7 @@ def test_an_undecided_member_names_distant_peers() -> None:
 
 def test_problems_are_logged(caplog: pytest.LogCaptureFixture) -> None:
     """A member whose peers never answer says so in the log of its process, and only once."""
-    with Flock(HERE, ["127.0.0.1:9"], round=0.01, name="billing") as flock:
+    with Flock(HERE, [silent_peer()], round=0.01, name="billing") as flock:
         until(lambda: caplog.messages)
         first = flock.status().round
         until(lambda: flock.status().round > first + 30)

@@ -75,7 +75,7 @@ class Flock(Single):
         PageError: the page cannot be used, or another member publishes there.
         ValueError, TypeError: another argument has an invalid value or type, or the first call of ``peers`` fails.
 
-    >>> with Flock("127.0.0.1:0", peers=["127.0.0.1:7700"], name="billing") as flock:
+    >>> with Flock("127.0.0.1:0", name="billing") as flock:  # in a service also peers=["flock.internal:7700"]
     ...     timestamp = flock.clock.now()
     ...     flock.status().state
     'alone'

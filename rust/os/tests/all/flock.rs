@@ -160,7 +160,7 @@ fn names_are_resolved() {
     let (one, other) = (skewed(1, 0.0), skewed(2, 0.0));
     let listener = start(config(1, &one));
     let port = address(&listener).port();
-    let (name, missing) = (format!("localhost:{port}"), "missing.invalid:7".to_owned());
+    let (name, missing) = (format!("localhost:{port}"), "a..b:7".to_owned()); // refused without asking a name server
     let caller = start(MemberConfig { resolve_every: Duration::from_millis(20), ..config(2, &other) });
     caller.set_peers(&[missing.clone(), name.clone()]).expect("peers");
     let report = until(&caller, "in touch", |report| {

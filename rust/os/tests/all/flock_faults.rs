@@ -110,23 +110,20 @@ fn a_peer_that_returns_is_found_again() {
     assert!(spread < 1_000_000, "the skew is {spread} ns");
 }
 
-/// Peers that cannot be reached do not affect the others.
+/// Peers that cannot be reached do not affect the others. `tests/processes/test_refused_datagrams.py` adds errors of `send`.
 #[test]
 fn a_closed_port_does_no_harm() {
     let closed = stranger().local_addr().expect("an address");
     let members = flock(4, loopback());
     let mut addresses: Vec<_> = members.iter().map(|(member, _)| address(member)).collect();
-    addresses.extend([closed, "255.255.255.255:9".parse().expect("an address")]);
+    addresses.push(closed);
     for (member, _) in &members {
         set_peers(member, &addresses);
     }
     for (member, _) in &members {
         reach(member, State::Synchronised);
     }
-    // The operating system refuses broadcasts.
-    let report = until(&members[0].0, "refused", |report| report.io.send_errors > 0);
-    assert!(report.io.last_error.is_some_and(|error| error.starts_with("send 255.255.255.255:9: ")));
-    assert_eq!(report.status, Status::Running);
+    assert_eq!(members[0].0.report().status, Status::Running);
 }
 
 /// The error of a member that does not start contains the reason.
