@@ -5,19 +5,23 @@ Needs root and the program ``ip``. The network of the machine does not change.
 
 from __future__ import annotations
 
+import ctypes
 import os
 import shutil
 import subprocess
-from contextlib import suppress
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
+from pathlib import Path
 from typing import Self
 
 from benches.common.processes import HarnessError
 
-__all__ = ["Hosts", "available"]
+__all__ = ["Hosts", "available", "own_loopback"]
 
 #: In the first namespace: two switches and the cable between them.
 SWITCHES = ("left", "right")
 CABLE = ("cable-l", "cable-r")
+CLONE_NEWNET = 0x4000_0000
 
 
 def available() -> str | None:
@@ -31,6 +35,21 @@ def available() -> str | None:
         return f"cannot create a network namespace: {tried.stderr.strip()}"
     subprocess.run(["ip", "netns", "delete", _probe()], capture_output=True, check=False)
     return None
+
+
+@contextmanager
+def own_loopback() -> Iterator[None]:
+    """Move this thread, and the processes that it starts, into a new network namespace that has only a loopback device."""
+    libc = ctypes.CDLL(None, use_errno=True)  # os.unshare needs Python 3.12
+    with Path("/proc/thread-self/ns/net").open("rb") as before:
+        if libc.unshare(CLONE_NEWNET) != 0:
+            raise HarnessError(f"cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
+        try:
+            _ip("link", "set", "lo", "up")
+            yield
+        finally:
+            if libc.setns(before.fileno(), CLONE_NEWNET) != 0:
+                raise HarnessError(f"cannot leave the network namespace: {os.strerror(ctypes.get_errno())}")
 
 
 class Hosts:

@@ -12,6 +12,7 @@ from benches.flock.attack import REFUSALS, Attack, Counts, Ratio, Sent
 from benches.flock.capture import need_root
 from benches.flock.cluster import TestCluster, member_configs
 from benches.flock.compared import add_synchronised, compare
+from benches.flock.namespaces import own_loopback
 from benches.flock.rows.skew import settled
 
 if TYPE_CHECKING:
@@ -37,6 +38,7 @@ def flood(options: Options) -> Table:
     )
     rng = options.random()
     with ExitStack() as stack:
+        stack.enter_context(own_loopback())  # the member replies to forged addresses, which other programs might use
         cluster = stack.enter_context(TestCluster())
         cluster.start(*member_configs(options.members, rng, round=options.round_s))
         cluster.connect()
