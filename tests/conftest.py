@@ -7,6 +7,7 @@ import os
 import signal
 import sys
 from collections.abc import Generator, Iterator
+from pathlib import Path
 from random import Random
 
 import pytest
@@ -14,6 +15,7 @@ from benches.host_page import records
 from hypothesis import HealthCheck, settings
 
 import flocktime
+from tests import quick
 from tests.databases import mariadb, postgres, postgres_pair  # noqa: F401  # fixtures
 
 PLUGIN = "flocktime.testing.plugin"
@@ -30,6 +32,7 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     group.addoption(
         "--campaign", action="store_true", help="run the long versions: millions of calls, fresh randomness"
     )
+    group.addoption("--only", choices=["quick", "slow"], help="run only the tests of ./check, or only the others")
     group.addoption("--seed", type=int, default=None, help=f"seed of the random tests (default {DEFAULT_SEED})")
 
 
@@ -60,6 +63,18 @@ def pytest_collection() -> Generator[None, object, object]:
     gc.freeze()
     gc.enable()
     return result
+
+
+def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
+    """The quick tests run without the packages that the other test modules import."""
+    if config.getoption("--only") == "quick" and not quick.has_quick_tests(collection_path):
+        return True
+    return None
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    if only := config.getoption("--only"):
+        items[:] = [test for test in items if quick.is_quick(test) == (only == "quick")]
 
 
 @pytest.hookimpl(wrapper=True)

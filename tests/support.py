@@ -27,6 +27,12 @@ ROOT = Path(__file__).parent.parent
 FORMER_NAMES = {path.rpartition(".")[2] for path in ATTRIBUTES}
 VECTORS = Path(__file__).parent / "vectors"
 
+#: Recordings of other systems, which are not part of this repository.
+TRACES = Path(os.environ.get("FLOCKTIME_TRACES", ""))
+needs_traces = pytest.mark.skipif(
+    not os.environ.get("FLOCKTIME_TRACES"), reason="FLOCKTIME_TRACES does not name a folder with recordings"
+)
+
 #: For tests that start such programs. A test that raises ``CompiledBackendRequired`` itself is skipped without it.
 needs_compiled_backend = pytest.mark.skipif(
     BACKEND == "pure", reason="the pure-Python backend has no flocks, host pages and simulator"

@@ -7,7 +7,6 @@ tests have small logs of the same formats.
 from __future__ import annotations
 
 import json
-import os
 from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
@@ -18,17 +17,12 @@ from flocktime import Timestamp
 from flocktime.cli import replay as command
 from flocktime.cli.main import _parser
 from flocktime.replay import LogError, read_log, replay
-from tests.support import ROOT
+from tests.support import TRACES, needs_traces
 
 if TYPE_CHECKING:
     from flocktime.testing import ManualSource
 
-TRACES = Path(os.environ.get("FLOCKTIME_TRACES") or ROOT.parent / "shared" / "traces")
-
-pytestmark = pytest.mark.skipif(
-    not TRACES.is_dir(),
-    reason=f"no traces at {TRACES}: set FLOCKTIME_TRACES to a folder with spans/ and vector-clocks/",
-)
+pytestmark = needs_traces
 
 
 @dataclass(frozen=True)

@@ -2,16 +2,15 @@
 
 from __future__ import annotations
 
-import os
 from pathlib import Path
 
 import pytest
 
 from flocktime.simulation import ScenarioError, find_scenario, read_latencies
-from tests.support import ROOT
+from tests.support import TRACES, needs_traces
 
 #: Round trips between regions of a cloud, which are not part of this repository.
-MEASURED = Path(os.environ.get("FLOCKTIME_TRACES") or ROOT.parent / "shared" / "traces") / "latency" / "gcp"
+MEASURED = TRACES / "latency" / "gcp"
 
 
 def write(folder: Path, **files: str) -> Path:
@@ -54,7 +53,7 @@ def test_folders_without_files(tmp_path: Path) -> None:
             read_latencies(folder)
 
 
-@pytest.mark.skipif(not MEASURED.is_dir(), reason=f"no round trips at {MEASURED}: set FLOCKTIME_TRACES")
+@needs_traces
 def test_a_flock_around_the_world() -> None:
     """20 members in regions up to 150 ms apart synchronise."""
     scenario = find_scenario("gcp").with_changes(nodes=20, seconds=60, delay=read_latencies(MEASURED))

@@ -1,0 +1,23 @@
+name: Check
+
+on:
+  push:
+  pull_request:
+
+permissions:
+  contents: read
+
+jobs:
+  check:
+    runs-on: ubuntu-latest
+    timeout-minutes: 90
+    container:
+      image: rust:1-bookworm # Debian, whose packages .ci/run installs
+      options: --privileged --init # tests mount file systems, create network namespaces and leave orphans to be reaped
+    steps:
+      - uses: actions/checkout@v6
+      - uses: actions/setup-node@v6
+        with:
+          node-version: 22
+      - run: apt-get update && apt-get install --yes python3-pip python3-venv && rustup component add clippy rustfmt
+      - run: .ci/run

@@ -1,0 +1,48 @@
+"""Which tests are quick enough for ``./check``. They start no servers, and need only the dependency group ``check``."""
+
+from __future__ import annotations
+
+from pathlib import Path
+
+import pytest
+
+TESTS = Path(__file__).parent
+
+#: The files and folders with quick tests.
+QUICK = [
+    "compatibility",
+    "order",
+    "parity",
+    "property",
+    "replay",
+    "simulation",
+    "stream",
+    "test_architecture.py",
+    "test_checks.py",
+    "unit",
+]
+
+#: The files among them that need more packages, or take long.
+EXCEPT = [
+    "compatibility/test_examples.py",
+    "stream/test_flights_example.py",
+    "stream/test_forms.py",
+    "stream/test_interrupts.py",
+    "stream/test_other_values.py",
+    "stream/test_replay.py",
+    "stream/test_sources.py",
+    "stream/test_sql.py",
+    "unit/test_docstrings.py",
+]
+
+
+def has_quick_tests(path: Path) -> bool:
+    """Whether a file or folder is collected for the quick tests."""
+    is_listed = path == TESTS or any(path.is_relative_to(TESTS / name) for name in QUICK)
+    return is_listed and not any(path == TESTS / name for name in EXCEPT)
+
+
+def is_quick(test: pytest.Item) -> bool:
+    """Tests that start processes are slow, but those that guard the promises to earlier versions always run."""
+    is_guard = test.path.is_relative_to(TESTS / "compatibility")
+    return has_quick_tests(test.path) and (is_guard or test.get_closest_marker("processes") is None)
