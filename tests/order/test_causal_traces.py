@@ -11,6 +11,9 @@ import pytest
 from flocktime.order import CausalBuffer, Delivery, VersionVector
 from flocktime.replay import read_log
 from tests.replay.test_traces import SOUND, path_of
+from tests.support import needs_traces
+
+pytestmark = needs_traces
 
 LOGS = [expected.name for expected in SOUND if expected.name.startswith("vector-clocks/")]
 
