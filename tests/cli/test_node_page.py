@@ -118,7 +118,7 @@ def _synchronised(followers: list[Follower], writer: int) -> None:
 def test_processes_follow_a_node_through_its_death(tmp_path: Path) -> None:
     """Clocks of two processes agree while a node publishes, after it was killed, and with the next node.
 
-    When that stops, they follow the OS clock. Their timestamps never go back.
+    When that stops, they are detached. Their timestamps never go back.
     """
     page = tmp_path / "page"
     with flocks(3) as members, _followers(page) as followers:

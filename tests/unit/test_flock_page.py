@@ -55,8 +55,8 @@ def _shown_us(clock: Clock) -> int:
 
 
 def test_all_clocks_of_the_page_follow_the_flock(tmp_path: Path) -> None:
-    """All clocks of the page, the flock's own included, are one clock and follow the flock. When the member has left, they follow
-    the OS clock."""
+    """All clocks of the page, the flock's own included, are one clock and follow the flock. When the member has left, they are
+    detached."""
     page = tmp_path / "page"
     before = Clock.open(page)
     members = _flock(4, page)

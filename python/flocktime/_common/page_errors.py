@@ -1,12 +1,13 @@
-"""The errors of host pages and their leases. The compiled core reports numbers; the sentences are written here."""
+"""The errors and log lines of host pages and their leases. The compiled core reports numbers; the sentences are written here."""
 
 from __future__ import annotations
 
 import os
+from datetime import timedelta
 from errno import ENOENT
 
 from flocktime._common import export_from
-from flocktime._common.errors import ClockError, _FileError
+from flocktime._common.errors import ClockError, _FileError, _span
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
@@ -76,6 +77,42 @@ def _shared(path: str, node: int) -> PageError:
         "Advance the epoch, or stop them and remove the file. In tests, use a clock without a host page"
     )
     return PageError(message, path=path, reason="shared")
+
+
+def _log_notice(path: str, before: str, verdict: str, followed_us: int, os_ahead_us: int) -> None:
+    """Log a change in what the clocks of a host page follow. The end of a state that was a warning is a warning too."""
+    has_warned = before not in ("os", "flock")
+    is_trouble = verdict not in ("os", "flock")
+    if not (is_trouble or has_warned or followed_us):
+        return
+    from logging import INFO, WARNING, getLogger  # takes longer to import than this package
+
+    level = WARNING if is_trouble or has_warned else INFO
+    getLogger("flocktime").log(level, "host page %s: %s", path, _notice(verdict, followed_us, os_ahead_us))
+
+
+def _notice(verdict: str, followed_us: int, os_ahead_us: int) -> str:
+    if verdict == "os" and followed_us:
+        direction = "forward" if followed_us > 0 else "back"
+        return f"the OS clock was set {direction} by {_rounded(followed_us)}, and the host page now follows that step"
+    distance = _rounded(os_ahead_us)
+    side = "ahead of" if os_ahead_us > 0 else "behind"
+    return {
+        "os": "the OS clock agrees with the host page again, and timestamps follow the OS clock",
+        "flock": "timestamps follow the flock now",
+        "set back": f"the OS clock was set back by {distance}. Timestamps do not go back, so they may be ahead of it",
+        "held": f"the OS clock has jumped {distance} ahead. Timestamps keep the host page's own time (discipline "
+        '"page") until the step has lasted for 60 s, or a time service confirms it. If it is a mistake, set the clock right',
+        "unconfirmed": f"the OS clock has jumped {distance} ahead. Timestamps keep the host page's own time (discipline "
+        '"page"), because a step of more than an hour needs a time service that confirms it. Set the clock right, or '
+        "synchronise it",
+        "flock kept": f"no synchronised flock member publishes, and the OS clock is {distance} {side} the flock's last "
+        'time. Timestamps continue the flock\'s time (discipline "page"). Start the member, or set the OS clock right',
+    }[verdict]
+
+
+def _rounded(us: int) -> str:
+    return _span(timedelta(milliseconds=round(abs(us) / 1000)))
 
 
 export_from("flocktime", globals())

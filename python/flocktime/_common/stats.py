@@ -135,10 +135,11 @@ class PageStatus(_Snapshot):
         errno: the error number of this process's latest renewal, or ``None``.
         discipline: what the clocks of the page follow: ``"synchronised"`` (the flock), ``"stale"`` (the flock's last
             line, without news for five rounds), ``"waiting"`` (the OS clock, until the publisher's flock has
-            synchronised; or nothing, if the publisher refuses until then), ``"detached"`` (the OS clock: the publisher
-            has left, was silent for a minute, or its records are damaged), ``"none"`` (the OS clock: no member has
-            published since the machine started) or ``"page"`` (the page's own time, because the OS clock lies more than
-            an hour ahead of it, and nothing confirms it).
+            synchronised; or nothing, if the publisher refuses until then), ``"detached"`` (the publisher has left, was
+            silent for a minute, or its records are damaged: the flock's last line until that is a minute old, then the
+            OS clock), ``"none"`` (the OS clock: no member has published since the machine started) or ``"page"`` (the
+            page's own time, because the OS clock has jumped ahead and is not believed yet, or contradicts the flock's
+            last time).
         discipline_age: the age of the flock's line, or ``None`` if clocks follow no flock.
         discipline_writer: the id of the process that published last, or ``None``.
         discipline_damaged: how often this process found a published record with a wrong checksum. Such a record is

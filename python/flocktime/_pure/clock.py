@@ -191,7 +191,8 @@ class Clock(ClockMethods):
         never copy it.
 
         If the member of a flock publishes its time on the page (``Flock(page=...)`` or ``flocktime node --page``), the
-        clock follows that; else it follows the OS clock. ``clock.page.discipline`` says which.
+        clock follows that; else it follows the OS clock. If the OS clock jumps ahead, the clock follows it after a minute,
+        or as soon as a time service confirms the step. ``clock.page.discipline`` says what the clock follows.
 
         Args:
             path: the file, on a disk of this machine. It is created if it does not exist.

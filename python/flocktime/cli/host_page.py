@@ -39,6 +39,8 @@ _RECORD: Final = struct.Struct(">16s16sQQQQI16s")
 _MEMORY: Final = {1: struct.Struct("=16x2Q8xI"), 2: struct.Struct("=2Q16xI")}
 _CLOCK_AT, _CLOCK = 128, struct.Struct("=16sQ")
 _STEERING_AT, _STEERING = 256, struct.Struct("=15Q")
+#: Of the page's own time: its lead over the boot time; the lead and start of a step; when it came from the flock.
+_TIME: Final = struct.Struct("=16xq496xq2Q")
 
 _U64: Final = (1 << 64) - 1
 _NODE: Final = (1 << 48) - 1
@@ -47,22 +49,29 @@ _MIXER: Final = 0x9E37_79B9_7F4A_7C15
 _ATTEMPTS: Final = 5
 #: A bound may be ahead by some leases, which are seconds. More comes from a wrong clock.
 _NOTABLE_LEAD_US: Final = 60_000_000
+#: Clocks follow a small step of the OS clock at once, and a step below the large one when it has lasted.
+_SMALL_STEP_US, _LARGE_STEP_US, _HOLD_US = 250_000, 3_600_000_000, 60_000_000
+#: Flags of a steering record: the publisher has left, without or with a line.
+_LEFT: Final = 4 | 16
 
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """The time of the inspection: wall clock, raw monotonic clock and boot. The last two may be unknown."""
+    """The time of the inspection: wall clock, raw monotonic clock, boot, and the time since then. The last three may be unknown."""
 
     wall_us: int
     raw_ns: int | None
     boot: str = ""
+    uptime_us: int | None = None
 
     @classmethod
     def now(cls) -> Moment:
         raw = getattr(time, "CLOCK_MONOTONIC_RAW", None)
         path = Path("/proc/sys/kernel/random/boot_id")
         boot = path.read_text(encoding="ascii").strip().replace("-", "") if path.exists() else ""
-        return cls(time.time_ns() // 1000, None if raw is None else time.clock_gettime_ns(raw), boot)
+        uptime = getattr(time, "CLOCK_BOOTTIME", None)
+        uptime_us = None if uptime is None else time.clock_gettime_ns(uptime) // 1000
+        return cls(time.time_ns() // 1000, None if raw is None else time.clock_gettime_ns(raw), boot, uptime_us)
 
 
 def run(path: str, *, as_json: bool) -> int:
@@ -147,7 +156,8 @@ def describe(
             known, block = FORMAT, memory(path)
         page["memory"] = {"path": path} | _memory(block, known, node, now, problems)
         reached = page["memory"]["last"] if page["memory"]["valid"] else current["bound"]
-        os_offset_us = (page["memory"]["flock"] or {}).get("os_offset_us") or 0
+        flock_offset_us = (page["memory"]["flock"] or {}).get("os_offset_us")
+        os_offset_us = flock_offset_us or (page["memory"]["own_time"] or {}).get("os_offset_us") or 0
         page["ahead_us"] = Timestamp.from_str(reached).physical_us - (now.wall_us - os_offset_us)
     return page
 
@@ -195,6 +205,12 @@ def _memory(block: bytes | None, known: int, node: int, now: Moment, problems: l
         problems.append("the latest timestamp in memory is damaged")
     last, until = Timestamp.from_int(last_bits), Timestamp.from_int(leased << 64)
     reached_us = max(now.wall_us, last.physical_us) if is_valid and last.epoch == until.epoch else now.wall_us
+    flock, own_time = _flock(block, now, problems), None
+    is_refusing = flock["discipline"] == "waiting" and flock["refuses_until_ready"]
+    if known == FORMAT and flock.get("os_offset_us") is None and not is_refusing:
+        own_time = _own_time(block, now)
+    if own_time is not None:
+        flock["discipline"] = "page"
     return {
         "found": True,
         "boot": now.boot,
@@ -205,8 +221,26 @@ def _memory(block: bytes | None, known: int, node: int, now: Moment, problems: l
         "lease_left_us": until.physical_us - reached_us,
         "confirmed_record": confirmed,
         "writer": writer,
-        "flock": _flock(block, now, problems),
+        "flock": flock,
+        "own_time": own_time,
     }
+
+
+def _own_time(block: bytes, now: Moment) -> dict[str, Any] | None:
+    """Why clocks follow the page's own time, or ``None`` if they follow the OS clock. No time service is asked."""
+    lead_us, step_lead_us, step_since_us, flock_us = _TIME.unpack_from(block)
+    if lead_us == 0 or now.uptime_us is None:
+        return None
+    os_lead_us = now.wall_us - now.uptime_us
+    offset_us = os_lead_us - lead_us
+    has_lasted = abs(step_lead_us - os_lead_us) <= _SMALL_STEP_US and now.uptime_us - step_since_us >= _HOLD_US
+    if flock_us and abs(offset_us) > _SMALL_STEP_US:
+        return {"reason": "flock", "os_offset_us": offset_us}
+    if offset_us > _LARGE_STEP_US:
+        return {"reason": "unconfirmed", "os_offset_us": offset_us}
+    if offset_us > _SMALL_STEP_US and not has_lasted:
+        return {"reason": "held", "os_offset_us": offset_us}
+    return None
 
 
 def _unsealed(word: int) -> int:
@@ -232,9 +266,10 @@ def _flock(block: bytes, now: Moment, problems: list[str]) -> dict[str, Any]:
     h0, l0, y, s, u, slew_ns, flags, limit_us, error_ns, round_ns, steered_ns, posted_ns, process, _, _ = words
     rate, *slews = (struct.unpack("=d", struct.pack("=Q", bits))[0] for bits in (y, s, u))
     slew, state = sum(slews), flags >> 8 & 0xFF
-    discipline = _discipline(now.raw_ns, flags, round_ns, steered_ns, posted_ns)
+    line = _discipline(now.raw_ns, flags, round_ns, steered_ns, posted_ns)
+    discipline = "detached" if flags & _LEFT else line
     os_offset_us = None
-    if discipline in ("synchronised", "stale"):
+    if line in ("synchronised", "stale"):
         elapsed = max(0, now.raw_ns - h0)
         slewing = min(elapsed, slew_ns)
         gained = slewing * (rate + slew + rate * slew) + (elapsed - slewing) * rate
@@ -264,9 +299,9 @@ def _has_valid_sum(words: tuple[int, ...]) -> bool:
 
 
 def _discipline(raw_ns: int, flags: int, round_ns: int, steered_ns: int, posted_ns: int) -> str:
-    """Whether the clocks of the page follow the flock; the rule is in ``docs/wire-format.md``."""
-    has_left, has_another_counter = flags & 4, posted_ns > raw_ns + 1_000_000
-    if has_left or has_another_counter:
+    """The state of the line, which clocks follow also if its publisher has left; the rule is in ``docs/wire-format.md``."""
+    has_another_counter = posted_ns > raw_ns + 1_000_000
+    if has_another_counter:
         return "detached"
     if not flags & 1:
         return "waiting" if raw_ns - posted_ns <= 5 * round_ns else "detached"
@@ -308,6 +343,8 @@ def as_text(page: dict[str, Any]) -> str:
         rows.append(("last", memory["last"] + ("" if memory["valid"] else " (DAMAGED)") + ahead))
         rows.append(("lease", f"until {memory['leased_until']}, {left}; renewed by process {memory['writer']}"))
         rows += _flock_rows(memory["flock"])
+        if memory["own_time"] is not None:
+            rows.append(("time", _own_time_text(memory["own_time"])))
     for number, record in enumerate(page.get("records", ())):
         mark = "" if record["valid"] else " (DAMAGED)"
         current = ", current" if record["current"] else ""
@@ -318,6 +355,17 @@ def as_text(page: dict[str, Any]) -> str:
         ]
     rows += [("PROBLEM", problem) for problem in page["problems"]]
     return "\n".join(f"{name:<9} {value}" for name, value in rows)
+
+
+def _own_time_text(own_time: dict[str, Any]) -> str:
+    offset_us = own_time["os_offset_us"]
+    why = {
+        "flock": "clocks continue the flock's last time",
+        "unconfirmed": "clocks follow it when a time service confirms it",
+        "held": "clocks follow it when the step has lasted for a minute",
+    }[own_time["reason"]]
+    direction = "behind" if offset_us < 0 else "ahead of"
+    return f"the OS clock is {span(abs(offset_us))} {direction} the page's own time; {why}"
 
 
 def _flock_rows(flock: dict[str, Any]) -> list[tuple[str, str]]:

@@ -165,7 +165,8 @@ class Flock(Single):
         """The clock that follows this flock: always the same object, usable from any thread.
 
         After ``close`` it runs on at the latest rate. In a forked child it follows the OS clock. A clock on a host page
-        follows what is published there: after ``close``, the OS clock.
+        follows what is published there. After ``close`` it continues the flock's time, and returns to the OS clock
+        after a minute if both agree.
         """
         return self._clock
 

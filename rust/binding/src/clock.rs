@@ -49,9 +49,19 @@ impl PyClock {
 
     #[inline]
     fn issued<'py>(&self, py: Python<'py>, result: Result<Timestamp, ClockError>) -> Stamp<'py> {
+        self.log_page(py)?;
         match result {
             Ok(ts) => Ok(stamp(py, ts)),
             Err(error) => Err(self.refused(py, error)),
+        }
+    }
+
+    /// Logs the news of the host page, if there is one. An exception that is on its way to the caller goes first.
+    #[inline]
+    fn log_page(&self, py: Python<'_>) -> PyResult<()> {
+        match &self.page {
+            Some(page) if page.has_notice() && !PyErr::occurred(py) => host_page::log_notice(py, page),
+            _ => Ok(()),
         }
     }
 }
@@ -113,6 +123,7 @@ impl PyClock {
     #[doc = doc!(Clock.now_many)]
     fn now_many<'py>(&self, py: Python<'py>, n: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyList>> {
         let run = self.clock.now_many(count(n)?).map_err(|error| self.refused(py, error))?;
+        self.log_page(py)?;
         PyList::new(py, run.map(|ts| stamp(py, ts)))
     }
 

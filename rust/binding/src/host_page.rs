@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use flocktime_core::{LeasedState, OsSource, SharedState, TimeSource, Timestamp, Unleased};
 use flocktime_os::host_page::{
-    Fault, Following, Found, HostPage, OnExpiry, PageConfig, PageState, PageStatus, PublisherRole,
+    Fault, Following, Found, HostPage, OnExpiry, PageConfig, PageState, PageStatus, PublisherRole, Verdict,
 };
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -59,7 +59,7 @@ pub(crate) fn open(
 ) -> PyResult<(Arc<HostPage>, Source)> {
     let base = if source.is_none() { Source::Os(OsSource) } else { Source::from_python(source)? };
     let follows = matches!(base, Source::Os(_) | Source::Skewed(_));
-    let mut config = PageConfig { lease, ..PageConfig::default() };
+    let mut config = PageConfig { lease, is_simulated: base.is_moved_by_hand(), ..PageConfig::default() };
     if follows {
         let os_clock = base.clone();
         config.os_clock = Some(Box::new(move || os_clock.wall_us().ok().and_then(|us| u64::try_from(us).ok())));
@@ -67,6 +67,25 @@ pub(crate) fn open(
     let page = py.detach(|| HostPage::open(path, config)).map_err(|fault| refused(py, path, &fault))?;
     let source = if follows { Source::steered(base, Arc::clone(page.steering()) as Arc<_>) } else { base };
     Ok((page, source))
+}
+
+/// Logs what has changed in the time that the clocks of the page follow.
+///
+/// Only calls from Python may do this. The threads of the page and of a flock member must not wait for the interpreter.
+#[cold]
+pub(crate) fn log_notice(py: Python<'_>, page: &HostPage) -> PyResult<()> {
+    let Some(notice) = page.take_notice() else { return Ok(()) };
+    let name = |verdict| match verdict {
+        Verdict::OsClock => "os",
+        Verdict::SetBack => "set back",
+        Verdict::Flock => "flock",
+        Verdict::Held => "held",
+        Verdict::Unconfirmed => "unconfirmed",
+        Verdict::FlockKept => "flock kept",
+    };
+    let (path, before, verdict) = (page.path().as_os_str(), name(notice.before), name(notice.verdict));
+    let log = imported!(py, "flocktime._common.page_errors", "_log_notice")?;
+    log.call1((path, before, verdict, notice.followed_us, notice.os_ahead_us)).map(drop)
 }
 
 /// Takes the role of the page's publisher, and waits for it with the interpreter released.

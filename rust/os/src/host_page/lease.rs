@@ -3,7 +3,7 @@
 //! Each process that has the page open runs a lease renewer, a thread that watches the lease. The first one to notice that it is
 //! due renews it for all. So there is no leader that would have to be replaced when a process dies.
 
-use std::sync::atomic::{AtomicI32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI32, AtomicI64, AtomicU64, Ordering};
 use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 use std::{io, process, thread};
@@ -15,7 +15,7 @@ use super::block::{RECORDS_AT, Record};
 use super::disk::{Disk, read_block, read_ledger};
 use super::ledger::Ledger;
 use super::live::Mapping;
-use super::page_time::STEP_US;
+use super::page_time::{LARGE_STEP_US, Sample, Verdict};
 use super::{HostPage, now_us};
 use crate::threads::spawn_quietly;
 
@@ -40,6 +40,8 @@ pub(super) struct Renewals {
     pub(super) failed: AtomicU64,
     /// The error number of the latest attempt; zero if it succeeded.
     pub(super) errno: AtomicI32,
+    /// The lead of the page's time for which this process last prepared the lease.
+    pub(super) lead_us: AtomicI64,
 }
 
 impl HostPage {
@@ -49,9 +51,14 @@ impl HostPage {
     /// An OS clock that shows more than the page's time does not count until a timestamp was issued: a lease is never taken back.
     fn time(&self) -> Option<u64> {
         let latest = self.live.state.latest();
-        let page_us = self.live.time.now_us().unwrap_or(latest.physical_us());
-        let time_us = self.os_clock_us()?.min(page_us).min(HORIZON);
-        let is_idle = time_us.saturating_sub(latest.physical_us()) > STEP_US;
+        let (verdict, shown) = self.watch()?;
+        let page_us = match self.steering.keeper.time().lead_us() {
+            Some(_) if verdict == Verdict::Flock => shown.wall_us(),
+            Some(lead_us) => Sample { lead_us, ..shown }.wall_us(),
+            None => latest.physical_us().cast_signed(),
+        };
+        let time_us = u64::try_from(shown.wall_us().min(page_us)).unwrap_or(0).min(HORIZON);
+        let is_idle = time_us.saturating_sub(latest.physical_us()) > LARGE_STEP_US;
         (!is_idle).then(|| (u64::from(latest.epoch()) << 48) | (time_us / LEASE_UNIT_US))
     }
 
@@ -71,7 +78,7 @@ impl HostPage {
         let until_third = |time| leased.saturating_sub(time).saturating_sub(self.lease - self.lease / 3);
         match self.time() {
             // The first timestamp requests what it needs. A renewal at that moment would only be in its way.
-            Some(_) if self.live.time.now_us().is_none() => until_used,
+            Some(_) if self.steering.keeper.time().lead_us().is_none() => until_used,
             Some(time) if time < issued => until_used.min(until_third(time)),
             // After a start, timestamps may be ahead of an unknown time.
             None if leased.saturating_sub(issued) <= self.ahead() => until_used,
@@ -239,15 +246,19 @@ impl HostPage {
     /// In pages of format 1, each store into the memory makes the file younger, and a start takes a file that is younger than its records
     /// for a restored one. So the next record is due if more is stored now than at the `first` look at the latest record.
     fn renew_if_due(&self, first: &mut Option<Stored>) -> Option<Duration> {
-        self.reconsider_os_clock();
+        self.watch();
         let live = &self.live;
+        let lead_us = live.lead_us.load(Ordering::Relaxed);
         let published_ns = live.steering_slot.read().record.map(|record| record.written_ns);
         let stored = (live.confirmed(), live.state.latest(), published_ns);
         let first = first.insert(first.filter(|first| first.0 == stored.0).unwrap_or(stored));
         let is_younger = self.file.is_former() && *first != stored;
         let is_due = || self.is_due() || is_younger && live.confirmed() == stored.0;
         match if is_due() { self.renew(0, is_due) } else { Ok(true) } {
-            Ok(true) => Some(self.pause()),
+            Ok(true) => {
+                self.renewals.lead_us.store(lead_us, Ordering::Relaxed);
+                Some(self.pause())
+            }
             Ok(false) => Some(BUSY_PAUSE),
             Err(error) => {
                 self.record_failure(&error);

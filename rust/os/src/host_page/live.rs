@@ -14,7 +14,7 @@ use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fc
 use std::path::PathBuf;
 use std::ptr::NonNull;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
+use std::sync::atomic::{AtomicI64, AtomicU32, AtomicU64, Ordering};
 use std::time::Duration;
 
 use flocktime_core::{SharedState, lowest};
@@ -23,7 +23,7 @@ use memmap2::{MmapOptions, MmapRaw};
 use super::block::{BLOCK, FORMER_LIVE_AT, MemoryId};
 use super::disk::{Disk, FileLock, PageFile, read_block};
 use super::fault::Fault;
-use super::page_time::PageTime;
+use super::page_time::Watch;
 use super::platform::{Locked, RobustLock, is_in_memory, wait, wake_all};
 use super::steering_slot::SteeringSlot;
 
@@ -40,7 +40,9 @@ pub(super) struct Mapping {
     format: Part<AtomicU64>,
     /// The sequence number of the latest durable record.
     confirmed: Part<AtomicU64>,
-    pub(super) time: Part<PageTime>,
+    /// The two parts of the [`PageTime`](super::page_time::PageTime).
+    pub(super) lead_us: Part<AtomicI64>,
+    pub(super) watch: Part<Watch>,
     /// Attempts to renew the lease, also failed ones. Callers wait for them.
     pub(super) renewals: Part<EventCount>,
     /// Calls for a renewal at once. The lease renewers of all processes wait for them.
@@ -55,7 +57,7 @@ pub(super) struct Mapping {
     former: Option<Arc<PageFile>>,
     _memory: Arc<MmapRaw>,
     /// The time of a page of format 1, which has no place for it. Each process has its own.
-    _own_time: Arc<PageTime>,
+    _own_time: Arc<(AtomicI64, Watch)>,
 }
 
 /// The right to write to the durable blocks, until this is dropped.
@@ -184,11 +186,12 @@ impl Mapping {
 
     fn at(memory: MmapRaw, former: Option<Arc<PageFile>>) -> Self {
         let [format, renewals] = if former.is_some() { [16, 32] } else { [0, 24] };
-        let own_time = Arc::<PageTime>::default();
+        let own_time = Arc::<(AtomicI64, Watch)>::default();
         Self {
             format: part(&memory, format),
             confirmed: part(&memory, format + 8),
-            time: if former.is_some() { Part(NonNull::from(&*own_time)) } else { part(&memory, 16) },
+            lead_us: if former.is_some() { Part(NonNull::from(&own_time.0)) } else { part(&memory, 16) },
+            watch: if former.is_some() { Part(NonNull::from(&own_time.1)) } else { part(&memory, 512) },
             renewals: part(&memory, renewals),
             calls: part(&memory, renewals + 4),
             writer: part(&memory, renewals + 8),

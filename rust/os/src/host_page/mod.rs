@@ -8,6 +8,7 @@
 mod block;
 mod disk;
 mod fault;
+mod judgement;
 mod lease;
 mod ledger;
 mod live;
@@ -20,6 +21,7 @@ mod publisher_role;
 #[cfg(any(target_os = "linux", target_os = "android"))]
 mod robust_lock;
 mod steering_slot;
+mod time_keeper;
 
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
@@ -33,8 +35,10 @@ pub use disk::Disk;
 pub use fault::Fault;
 pub use opening::PageConfig;
 pub use page_state::{OnExpiry, PageState};
+pub use page_time::Verdict;
 pub use publisher_role::{PublisherRole, Replaced};
 pub use steering_slot::{Following, PageSteering};
+pub use time_keeper::Notice;
 
 use block::{Header, MemoryId};
 use disk::PageFile;
@@ -58,7 +62,6 @@ pub struct HostPage {
     /// The length of the lease, in the unit of upper halves.
     lease: u64,
     os_clock: Option<WallClock>,
-    witness: WallClock,
     steering: Arc<PageSteering>,
     found: Found,
     damaged_record: Option<usize>,
@@ -131,9 +134,11 @@ impl HostPage {
     /// A snapshot.
     pub fn status(&self) -> PageStatus {
         let live = &self.live;
+        let is_page_time = self.watch().is_some_and(|(verdict, _)| verdict.is_page_time());
         let slot = live.steering_slot.read();
         let raw_ns = OsSource.raw_ns();
-        let followed = slot.record.filter(|record| record.is_followed(raw_ns));
+        let followed = slot.record.filter(|record| record.is_followed(raw_ns) && !record.left);
+        let refuses = slot.record.is_some_and(|record| record.guidance.refuse);
         PageStatus {
             path: self.path().to_owned(),
             id: self.header.id,
@@ -149,7 +154,8 @@ impl HostPage {
             failures: self.renewals.failed.load(Ordering::Acquire),
             errno: self.renewals.errno.load(Ordering::Relaxed),
             following: match slot.record.map(|record| record.following(raw_ns)) {
-                None | Some(Following::Detached) if self.steering.follows_page_time() => Following::PageTime,
+                None | Some(Following::Detached) if is_page_time => Following::PageTime,
+                Some(Following::Waiting) if is_page_time && !refuses => Following::PageTime,
                 None if slot.damaged => Following::Detached,
                 None => Following::NoMember,
                 Some(following) => following,
@@ -176,4 +182,14 @@ impl Drop for HostPage {
 fn now_us() -> u64 {
     let since = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH);
     since.map_or(0, |since| u64::try_from(since.as_micros()).unwrap_or(u64::MAX))
+}
+
+/// Whether a tool such as libfaketime shows this process a time that differs from the kernel's by more than this.
+fn is_time_replaced(by_us: u64) -> bool {
+    // Not if the clock is set between two of these readings.
+    let (before, shown_us, after) = (platform::kernel_wall_us(), now_us(), platform::kernel_wall_us());
+    before.zip(after).is_some_and(|(before_us, after_us)| {
+        let (first_us, last_us) = (before_us.min(after_us), before_us.max(after_us));
+        shown_us + by_us < first_us || shown_us > last_us + by_us
+    })
 }

@@ -18,9 +18,9 @@ use super::fault::Fault;
 use super::lease::{Renewals, units};
 use super::ledger::Ledger;
 use super::live::{self, Mapping, WriteLock};
-use super::platform::kernel_wall_us;
 use super::steering_slot::PageSteering;
-use super::{Found, HostPage, WallClock, now_us};
+use super::time_keeper::TimeKeeper;
+use super::{Found, HostPage, WallClock, is_time_replaced, now_us};
 use crate::random::fresh_node;
 use crate::{kernel_clock, sys};
 
@@ -38,6 +38,8 @@ pub struct PageConfig {
     /// Confirms an OS clock that contradicts the page's time. By default this is the kernel's clock while a time service synchronises
     /// it.
     pub witness: WallClock,
+    /// Whether a test moves the OS clock by hand. Its steps of up to an hour are then followed at once.
+    pub is_simulated: bool,
     /// How long to wait for another process that is writing to the page.
     pub lock_timeout: Duration,
     /// Where to write lease records instead of the file. For tests.
@@ -55,6 +57,7 @@ impl Default for PageConfig {
             lease: Duration::from_secs(3),
             os_clock: None,
             witness: Box::new(witness),
+            is_simulated: false,
             lock_timeout: Duration::from_secs(10),
             disk: None,
         }
@@ -83,16 +86,16 @@ impl HostPage {
         let modified = modified.map_err(Fault::os("reading its metadata"))?;
         let file = Arc::new(PageFile::new(file, path, header.file).map_err(Fault::os("mapping it into memory"))?);
         let Shared { live, memory, is_new: is_replaced } = share_memory(&file, &header, config.lock_timeout)?;
+        let keeper = TimeKeeper::new(live.clone(), config.witness, config.is_simulated);
         let mut page = Self {
             header,
             disk: config.disk.unwrap_or_else(|| file.clone()),
             file,
-            steering: Arc::new(PageSteering::new(live.clone())),
+            steering: Arc::new(PageSteering::new(live.clone(), keeper)),
             live,
             memory,
             lease: units(config.lease.as_micros() as u64),
             os_clock: config.os_clock,
-            witness: config.witness,
             found: if is_new { Found::Created } else { Found::Attached },
             damaged_record: None,
             renewer: AtomicU32::new(fork::generation()),
@@ -273,21 +276,11 @@ fn read_header(file: &File) -> Result<Header, Fault> {
     if identity == header.file { Ok(header) } else { Err(Fault::Copied) }
 }
 
-/// Whether a tool such as libfaketime shows this process another time than that of the kernel, which dates files.
-fn is_time_replaced() -> bool {
-    // Not if the clock is set between two of these readings.
-    let (before, shown_us, after) = (kernel_wall_us(), now_us(), kernel_wall_us());
-    before.zip(after).is_some_and(|(before_us, after_us)| {
-        let (first_us, last_us) = (before_us.min(after_us), before_us.max(after_us));
-        shown_us + SLACK_US < first_us || shown_us > last_us + SLACK_US
-    })
-}
-
 /// One lease after the file was modified, as an upper half, if a restored backup has modified it. The processes of the page
 /// cannot have modified it that late: they renew the lease before it ends, and record the time.
 fn restored_at(modified: SystemTime, ledger: &Ledger, lease: u64) -> Option<u64> {
-    if is_time_replaced() {
-        return None;
+    if is_time_replaced(SLACK_US) {
+        return None; // the kernel dates files
     }
     let modified = modified.duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
     let modified = units(u64::try_from(modified.as_micros()).unwrap_or(u64::MAX));

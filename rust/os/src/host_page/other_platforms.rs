@@ -37,3 +37,7 @@ pub(super) fn kernel_wall_us() -> Option<u64> {
 pub(super) fn monotonic_us() -> u64 {
     OsSource.monotonic_ns() / 1000
 }
+
+pub(super) fn namespace_offset_s() -> i64 {
+    0
+}

@@ -7,8 +7,9 @@ use std::time::Duration;
 use flocktime_core::{LeasedState, SharedState, Timestamp, Unleased};
 
 use super::HostPage;
+use super::judgement::Judgement;
 use super::live::Mapping;
-use super::page_time::{Judgement, STEP_US};
+use super::page_time::LARGE_STEP_US;
 
 /// What a clock does when a timestamp lies beyond the lease.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -46,7 +47,7 @@ impl PageState {
     ///
     /// [`Unleased::Late`] if the lease does not allow the timestamp yet. The lease renewers were asked to extend it.
     pub fn request_lease(&self, ts: Timestamp, physical_us: u64) -> Result<(), Unleased> {
-        if self.is_refuted(self.page.judge(physical_us)) { Ok(()) } else { self.request(ts) }
+        if Self::is_refuted(self.page.judge(physical_us)) { Ok(()) } else { self.request(ts) }
     }
 
     fn request(&self, ts: Timestamp) -> Result<(), Unleased> {
@@ -56,11 +57,10 @@ impl PageState {
         if self.live.state.allows(ts) { Ok(()) } else { Err(Unleased::Late) }
     }
 
-    /// Whether the clock has to read its source again, which follows the page's time from now on.
-    fn is_refuted(&self, judgement: Judgement) -> bool {
+    /// Whether the clock has to read its source again.
+    fn is_refuted(judgement: Judgement) -> bool {
         let refuted = judgement == Judgement::Refuted;
         if refuted {
-            self.page.steering.follow_page_time(true);
             thread::yield_now(); // a source that counts from its latest reading notices it within a millisecond
         }
         refuted
@@ -69,7 +69,7 @@ impl PageState {
     /// Whether the timestamp is of a later epoch than the latest one, or more than an hour ahead of it.
     fn is_leap(&self, ts: Timestamp) -> bool {
         let latest = self.live.state.latest();
-        ts.epoch() > latest.epoch() || ts.physical_us() > latest.physical_us().saturating_add(STEP_US)
+        ts.epoch() > latest.epoch() || ts.physical_us() > latest.physical_us().saturating_add(LARGE_STEP_US)
     }
 }
 
@@ -81,7 +81,7 @@ impl LeasedState for PageState {
 
     fn extend_lease(&self, ts: Timestamp, physical_us: u64) -> Result<(), Unleased> {
         let judgement = self.page.judge(physical_us);
-        if self.is_refuted(judgement) {
+        if Self::is_refuted(judgement) {
             return Ok(());
         }
         match self.on_expiry {

@@ -1,91 +1,211 @@
-//! [`PageTime`]: what the processes of a page know about the time without asking the OS clock again.
+//! [`PageTime`]: what the processes of a page know about the time without asking the OS clock, and when they believe the OS clock.
 //!
-//! A lease is never taken back. So a timestamp of the far future binds the host for years, although the OS clock may have been wrong
-//! for a moment only. The page therefore remembers by how much the time of its clocks leads the kernel's monotonic clock, which cannot
-//! be set. An OS clock that contradicts it needs a second witness.
+//! A timestamp is never taken back. So a timestamp of the future binds the host until then, although the OS clock may have been wrong
+//! for a moment only. The page therefore remembers by how much its time leads the kernel's monotonic clock, which cannot be set. The
+//! lead of the OS clock changes only when that clock is set, so a difference between both leads is a step.
+//!
+//! | the OS clock is | clocks follow it |
+//! |---|---|
+//! | within [`SMALL_STEP_US`] of the page's time | at once |
+//! | behind | at once: that binds nobody. The page's time waits for [`HOLD_US`], so that the way back is no step |
+//! | ahead by up to [`LARGE_STEP_US`] | after [`HOLD_US`], or when a time service confirms it |
+//! | ahead by more | when a time service confirms it |
+//! | ahead of or behind a time that came from the flock | when a time service confirms it, after [`MEMBER_GONE_US`] |
+//!
+//! The functions here read no clock. All processes call them at once and without a lock: a lost update is repeated by the next
+//! comparison, and at worst begins a wait again.
 
-use std::sync::atomic::{AtomicU64, Ordering};
-
-use super::HostPage;
-use super::platform::monotonic_us;
-
-/// An OS clock that differs by at most this much from the page's time is followed: it was stepped by a time service, or by hand.
-pub(super) const STEP_US: u64 = 3_600_000_000;
+use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 
 /// Smaller differences come from the time between two readings.
-const TOLERANCE_US: u64 = 10_000;
-/// How far a witness may differ from a reading.
-const AGREE_US: u64 = 1_000_000;
+pub(super) const TOLERANCE_US: u64 = 10_000;
+/// Half of the default drift limit: other hosts still accept timestamps that are so far ahead.
+pub(super) const SMALL_STEP_US: u64 = 250_000;
+/// Waiting confirms no larger step. A clock that was set wrong by hand may stay wrong for long, and would bind the host for years.
+pub(super) const LARGE_STEP_US: u64 = 3_600_000_000;
+/// How long a step must last. A person or a time service corrects a slip within this time. After a right step, the host is behind
+/// for as long.
+pub(super) const HOLD_US: u64 = 60_000_000;
+/// If no process had the page open for so long, a step is far more likely to be old than to be a mistake of the last minute. A job
+/// that runs once a night must not get a late timestamp each time.
+const UNWATCHED_US: u64 = 10 * HOLD_US;
+/// The flock has overruled the OS clock together with its time service. That holds for longer than a restart or an upgrade takes.
+const MEMBER_GONE_US: u64 = 3_600_000_000;
 
-/// By how much the time of the page leads the monotonic clock, microseconds; zero: not known.
-///
-/// The monotonic clock is slewed together with the OS clock, so the difference changes only when the OS clock is set.
-#[derive(Debug, Default)]
-#[repr(transparent)]
-pub(super) struct PageTime(AtomicU64);
+/// A reading of some clock, together with one of the monotonic clock.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Sample {
+    /// The monotonic clock.
+    pub(super) at_us: u64,
+    /// By how much the other clock leads it.
+    pub(super) lead_us: i64,
+}
 
-impl PageTime {
-    /// The page's time, microseconds since 1970. `None` until a clock has issued a timestamp since the memory was created.
-    pub(super) fn now_us(&self) -> Option<u64> {
-        Some(self.0.load(Ordering::Relaxed))
-            .filter(|&lead_us| lead_us != 0)
-            .map(|lead_us| lead_us.wrapping_add(monotonic_us()))
-    }
-
-    pub(super) fn set(&self, now_us: u64) {
-        self.0.store(now_us.wrapping_sub(monotonic_us()).max(1), Ordering::Relaxed);
+impl Sample {
+    /// The reading of the other clock, microseconds since 1970.
+    pub(super) fn wall_us(self) -> i64 {
+        self.lead_us.saturating_add_unsigned(self.at_us)
     }
 }
 
-/// What a page thinks of a reading that a timestamp would need.
+/// Which time clocks show, and why.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Judgement {
-    /// It agrees with the page's time, or cannot do harm.
-    Expected,
-    /// It is new to the page, which follows it.
-    Adopted,
-    /// It lies further in the future than the page's time, and nothing confirms it.
-    Refuted,
+pub enum Verdict {
+    /// The OS clock, which agrees with the page's time or is believed.
+    OsClock,
+    /// The OS clock, which was set back.
+    SetBack,
+    /// The line of the flock.
+    Flock,
+    /// The page's time, until a step of the OS clock has lasted for a minute.
+    Held,
+    /// The page's time, because nothing confirms a step of more than an hour.
+    Unconfirmed,
+    /// The page's time, which came from the flock and contradicts the OS clock.
+    FlockKept,
 }
 
-impl HostPage {
-    /// Judges a reading of the clocks of this process, and adopts it as the page's time if it may.
-    pub(super) fn judge(&self, reading_us: u64) -> Judgement {
-        if self.os_clock.is_none() {
-            return Judgement::Expected; // the application has chosen another source
-        }
-        let time = &self.live.time;
-        match time.now_us() {
-            Some(expected_us) if reading_us.abs_diff(expected_us) <= TOLERANCE_US => return Judgement::Expected,
-            Some(expected_us) if reading_us.abs_diff(expected_us) > STEP_US && !self.is_confirmed(reading_us) => {
-                return if reading_us > expected_us { Judgement::Refuted } else { Judgement::Expected };
-            }
-            None if reading_us < self.live.state.latest().physical_us() => return Judgement::Expected,
-            _ => time.set(reading_us),
-        }
-        Judgement::Adopted
-    }
+impl Verdict {
+    pub(super) const ALL: [Self; 6] =
+        [Self::OsClock, Self::SetBack, Self::Flock, Self::Held, Self::Unconfirmed, Self::FlockKept];
 
-    /// Whether the flock, or a time service that has synchronised the kernel's clock, shows the same time.
-    fn is_confirmed(&self, reading_us: u64) -> bool {
-        let agrees =
-            |witness_us: Option<u64>| witness_us.is_some_and(|witness_us| witness_us.abs_diff(reading_us) <= AGREE_US);
-        agrees(self.steering.flock_us()) || agrees((self.witness)())
-    }
-
-    /// The time that the clocks of this process would show without the page's: that of the flock or of the OS clock.
-    pub(super) fn os_clock_us(&self) -> Option<u64> {
-        let os_clock = self.os_clock.as_ref()?;
-        self.steering.flock_us().or_else(os_clock)
-    }
-
-    /// Lets clocks follow the OS clock again once it agrees with the page's time, or a second witness with it.
-    pub(super) fn reconsider_os_clock(&self) {
-        if self.steering.follows_page_time()
-            && let (Some(os_us), Some(page_us)) = (self.os_clock_us(), self.live.time.now_us())
-            && (os_us.abs_diff(page_us) <= STEP_US || self.is_confirmed(os_us))
-        {
-            self.steering.follow_page_time(false);
-        }
+    /// Whether clocks show the page's time.
+    pub fn is_page_time(self) -> bool {
+        matches!(self, Self::Held | Self::Unconfirmed | Self::FlockKept)
     }
 }
+
+/// What speaks for an OS clock that contradicts the page's time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Support {
+    None,
+    /// A test moves this clock, so its steps are intended.
+    Simulated,
+    /// A time service has synchronised it.
+    TimeService,
+}
+
+/// Why the OS clock is compared.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Purpose {
+    /// A clock needs the time.
+    Reading,
+    /// Only to notice steps. The lease follows the page's time, so a process that reads no time must not move that forward.
+    Watching,
+}
+
+/// What processes have seen of the OS clock and the flock. Moments are those of the monotonic clock, and zero means none.
+#[derive(Debug, Default)]
+#[repr(C)]
+pub(super) struct Watch {
+    /// When a process last compared the page's time with a clock.
+    watched_us: AtomicU64,
+    /// The lead of an OS clock that contradicts the page's time.
+    step_lead_us: AtomicI64,
+    /// Since when it has that lead.
+    step_since_us: AtomicU64,
+    /// When the page's time last came from the flock.
+    flock_us: AtomicU64,
+    /// A copy of the lead of that time, over the monotonic clock outside of time namespaces.
+    flock_lead_us: AtomicI64,
+}
+
+/// The time of a page, in the memory that its processes share.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct PageTime<'a> {
+    /// By how much the time leads the monotonic clock; zero: not known.
+    pub(super) lead_us: &'a AtomicI64,
+    pub(super) watch: &'a Watch,
+    /// By how much a time namespace shifts the monotonic clock of this process.
+    pub(super) namespace_s: i64,
+}
+
+impl PageTime<'_> {
+    /// `None` until a clock has issued a timestamp, or a flock has published its time, since the memory was created.
+    pub(super) fn lead_us(self) -> Option<i64> {
+        Some(self.lead_us.load(Ordering::Relaxed)).filter(|&lead_us| lead_us != 0)
+    }
+
+    /// Makes this the page's time.
+    pub(super) fn adopt(self, time: Sample) {
+        self.watch.flock_us.store(0, Ordering::Relaxed);
+        self.set(time);
+    }
+
+    /// Makes the time of the flock the page's time, whatever the difference is.
+    pub(super) fn adopt_flock(self, flock: Sample) {
+        self.set(flock);
+        self.watch.flock_lead_us.store(self.outside_namespace(flock.lead_us), Ordering::Relaxed);
+        self.watch.flock_us.store(flock.at_us, Ordering::Relaxed);
+    }
+
+    fn set(self, time: Sample) {
+        self.lead_us.store(time.lead_us, Ordering::Relaxed);
+        self.watch.step_lead_us.store(0, Ordering::Relaxed);
+        self.watch.watched_us.store(time.at_us, Ordering::Relaxed);
+    }
+
+    fn outside_namespace(self, lead_us: i64) -> i64 {
+        lead_us.saturating_add(self.namespace_s.saturating_mul(1_000_000))
+    }
+
+    /// Decides between the OS clock and the page's time, and adopts the OS clock if it is believed. `support` is called only if both
+    /// differ.
+    pub(super) fn compare(self, os: Sample, purpose: Purpose, support: impl FnOnce() -> Support) -> Verdict {
+        let Some(lead_us) = self.lead_us() else { return Verdict::OsClock };
+        let (step_us, is_ahead) = (os.lead_us.abs_diff(lead_us), os.lead_us > lead_us);
+        if step_us <= SMALL_STEP_US {
+            self.adopt(os);
+            return Verdict::OsClock;
+        }
+        let (lasted_us, member_away_us) = (self.note_step(os), self.member_away_us(lead_us, os.at_us));
+        if member_away_us.is_some_and(|away_us| away_us < MEMBER_GONE_US) {
+            return Verdict::FlockKept;
+        }
+        let support = support();
+        if support == Support::TimeService {
+            self.adopt(os);
+            return Verdict::OsClock;
+        }
+        if member_away_us.is_some() {
+            return Verdict::FlockKept;
+        }
+        if step_us > LARGE_STEP_US {
+            return if is_ahead { Verdict::Unconfirmed } else { Verdict::SetBack };
+        }
+        if lasted_us < HOLD_US && support != Support::Simulated {
+            return if is_ahead { Verdict::Held } else { Verdict::SetBack };
+        }
+        if purpose == Purpose::Reading || !is_ahead {
+            self.adopt(os);
+        }
+        Verdict::OsClock
+    }
+
+    /// For how long no flock has published, if this lead came from the flock.
+    ///
+    /// The flock's time is the only one that clocks follow although it is ahead of the OS clock. So the copy has to confirm it: the lead
+    /// may be damaged, or refer to the monotonic clock of another time namespace.
+    fn member_away_us(self, lead_us: i64, now_us: u64) -> Option<u64> {
+        let flock_us = self.watch.flock_us.load(Ordering::Relaxed);
+        let copy_us = self.watch.flock_lead_us.load(Ordering::Relaxed);
+        let is_of_flock = flock_us != 0 && copy_us.abs_diff(self.outside_namespace(lead_us)) <= SMALL_STEP_US;
+        is_of_flock.then(|| now_us.saturating_sub(flock_us))
+    }
+
+    /// Records that the OS clock contradicts the page's time, and returns for how long it has had this lead.
+    fn note_step(self, os: Sample) -> u64 {
+        let watch = self.watch;
+        let watched_us = watch.watched_us.load(Ordering::Relaxed);
+        if watch.step_lead_us.load(Ordering::Acquire).abs_diff(os.lead_us) > SMALL_STEP_US {
+            let was_unwatched = watched_us != 0 && os.at_us.saturating_sub(watched_us) >= UNWATCHED_US;
+            watch.step_since_us.store(if was_unwatched { watched_us } else { os.at_us }, Ordering::Relaxed);
+        }
+        watch.step_lead_us.store(os.lead_us, Ordering::Release);
+        watch.watched_us.store(os.at_us, Ordering::Relaxed);
+        os.at_us.saturating_sub(watch.step_since_us.load(Ordering::Relaxed))
+    }
+}
+
+#[cfg(test)]
+mod tests;

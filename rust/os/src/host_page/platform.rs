@@ -1,6 +1,6 @@
 //! What host pages need that only Linux has.
 
-use std::fs::File;
+use std::fs::{self, File};
 use std::io;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
@@ -32,4 +32,11 @@ pub(super) fn is_in_memory(file: &File) -> io::Result<bool> {
 pub(super) fn monotonic_us() -> u64 {
     let now = clock_gettime(ClockId::Boottime);
     now.tv_sec.unsigned_abs() * 1_000_000 + now.tv_nsec.unsigned_abs() / 1000
+}
+
+/// By how many seconds the time namespace of this process shifts that clock; zero if `/proc` does not tell.
+pub(super) fn namespace_offset_s() -> i64 {
+    let offsets = fs::read_to_string("/proc/self/timens_offsets").unwrap_or_default();
+    let seconds = offsets.split_whitespace().skip_while(|&word| word != "boottime").nth(1);
+    seconds.and_then(|seconds| seconds.parse().ok()).unwrap_or(0)
 }

@@ -29,7 +29,7 @@ pub struct Replaced {
     pub by: u32,
 }
 
-/// The role, until this is dropped or another member has taken it over. After a drop, clocks follow the OS clock at once.
+/// The role, until this is dropped or another member has taken it over. After a drop, clocks continue with the flock's time.
 ///
 /// It belongs to the process that took it. Dropping the copy in a forked child does nothing.
 pub struct PublisherRole {
@@ -129,6 +129,7 @@ impl PublisherRole {
             return Err(Replaced { by: other.process });
         }
         self.latest = record;
+        self.page.steering.watch_flock(); // so that the page's time follows a step, even if no clock is read
         Ok(())
     }
 

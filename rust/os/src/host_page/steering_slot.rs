@@ -3,17 +3,20 @@
 //! There is no lock. If the publisher is killed while it writes, readers use the record before. A record with a wrong checksum is
 //! ignored, so damaged memory cannot move a clock. `docs/wire-format.md` specifies the records.
 
-use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::convert::Infallible;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use flocktime_core::{Discipline, Guidance, GuidanceSource, OsSource, SeqLatch, SourceFailed, TimeSource};
 use flocktime_flock::correction::State;
 
 use super::live::Mapping;
+use super::page_time::{Purpose, Sample};
+use super::time_keeper::{TimeKeeper, sample};
 
 /// A line is stale after so many rounds without news from the flock.
 const STALE_ROUNDS: u64 = 5;
-/// Clocks stop following a line after so many rounds, or after this time if that is longer. An oscillator that is not corrected
-/// drifts by some tens of microseconds a minute.
+/// Clocks stop following a line after so many rounds, or after this time if that is longer. The page's time then continues it: the
+/// raw counter is not corrected by anyone, and stands still while the machine is suspended.
 const DETACHED_ROUNDS: u64 = 10;
 const DETACHED_NS: u64 = 60_000_000_000;
 /// A record further in the future than this comes from a process with another raw counter, that is, in another time namespace.
@@ -23,6 +26,9 @@ pub(super) const WORDS: usize = 15;
 const NONE: u64 = u64::MAX;
 /// Among the flags of the guidance.
 const LEFT: u64 = 4;
+/// Replaces [`LEFT`] if there is a line. Earlier versions go to the OS clock when they see that flag. They ignore this one, and continue
+/// along the line as if the publisher had been killed.
+const LEFT_A_LINE: u64 = 16;
 const STATE_SHIFT: u32 = 8;
 /// The checksum does not start at zero, so that memory full of zeros is not a record.
 const SUM_START: u64 = u64::from_be_bytes(*b"flocktim");
@@ -40,9 +46,10 @@ pub enum Following {
     Synchronised,
     /// The flock's latest line, which is older than five rounds.
     Stale,
-    /// The OS clock. The member has left or was silent for a minute, or its records are damaged.
+    /// The member has left or was silent for a minute, or its records are damaged. Clocks follow its line until that is a minute old,
+    /// and then the OS clock, which agrees with the page's time.
     Detached,
-    /// The page's own time, because nothing confirms the OS clock, which lies hours ahead of it.
+    /// The page's own time, because the OS clock contradicts it.
     PageTime,
 }
 
@@ -64,10 +71,15 @@ pub(super) struct SteeringRecord {
 }
 
 impl SteeringRecord {
-    /// What clocks follow at this moment.
+    /// The state of the publisher and its line at this moment.
     pub(super) fn following(&self, now_ns: u64) -> Following {
+        if self.left { Following::Detached } else { self.line_state(now_ns) }
+    }
+
+    /// The same, whether or not the publisher has left.
+    fn line_state(&self, now_ns: u64) -> Following {
         let age_ns = now_ns.saturating_sub(self.steered_ns);
-        if self.left || self.written_ns > now_ns.saturating_add(AHEAD_NS) {
+        if self.written_ns > now_ns.saturating_add(AHEAD_NS) {
             Following::Detached
         } else if !self.guidance.in_force {
             if self.is_published(now_ns) { Following::Waiting } else { Following::Detached }
@@ -82,7 +94,7 @@ impl SteeringRecord {
 
     /// Whether clocks follow the line.
     pub(super) fn is_followed(&self, now_ns: u64) -> bool {
-        matches!(self.following(now_ns), Following::Synchronised | Following::Stale)
+        matches!(self.line_state(now_ns), Following::Synchronised | Following::Stale)
     }
 
     /// Whether the publisher has written recently, and has not left.
@@ -94,7 +106,8 @@ impl SteeringRecord {
 
     fn to_words(self) -> [u64; WORDS] {
         let [h0, l0, y, s, u, slew, flags, limit, error] = self.guidance.to_words();
-        let flags = flags | if self.left { LEFT } else { 0 } | (self.state as u64) << STATE_SHIFT;
+        let left = if self.guidance.in_force { LEFT_A_LINE } else { LEFT };
+        let flags = flags | if self.left { left } else { 0 } | (self.state as u64) << STATE_SHIFT;
         let Self { round_ns, steered_ns, written_ns, process, token, .. } = self;
         let mut words =
             [h0, l0, y, s, u, slew, flags, limit, error, round_ns, steered_ns, written_ns, process.into(), token, 0];
@@ -108,7 +121,7 @@ impl SteeringRecord {
             words;
         let state = State::from_code((flags >> STATE_SHIFT) as u8)?;
         let guidance = Guidance::from_words(&[h0, l0, y, s, u, slew, flags, limit, error]);
-        let (process, left) = (process as u32, flags & LEFT != 0);
+        let (process, left) = (process as u32, flags & (LEFT | LEFT_A_LINE) != 0);
         let record = Self { guidance, state, round_ns, steered_ns, written_ns, process, token, left };
         (sum(words) == found).then_some(record)
     }
@@ -163,58 +176,69 @@ pub struct PageSteering {
     pub(super) damaged: AtomicU64,
     /// The drift limit that the latest reading found. Each received timestamp needs it, and reading the slot takes longer.
     limit_us: AtomicU64,
-    /// Whether the clocks of this process follow the page's time where they would follow the OS clock.
-    follows_page_time: AtomicBool,
+    pub(super) keeper: TimeKeeper,
 }
 
 impl PageSteering {
-    pub(super) fn new(live: Mapping) -> Self {
-        Self {
-            live,
-            damaged: AtomicU64::new(0),
-            limit_us: AtomicU64::new(NONE),
-            follows_page_time: AtomicBool::new(false),
-        }
+    pub(super) fn new(live: Mapping, keeper: TimeKeeper) -> Self {
+        Self { live, damaged: AtomicU64::new(0), limit_us: AtomicU64::new(NONE), keeper }
     }
 
-    pub(super) fn follows_page_time(&self) -> bool {
-        self.follows_page_time.load(Ordering::Relaxed)
-    }
-
-    pub(super) fn follow_page_time(&self, follow: bool) {
-        self.follows_page_time.store(follow, Ordering::Relaxed);
-    }
-
-    /// The time of the flock, microseconds since 1970, while clocks follow it.
-    pub(super) fn flock_us(&self) -> Option<u64> {
+    /// The time of the flock, while clocks follow its line. A recent line becomes the page's time. An older one does not: the machine
+    /// may have been suspended since.
+    pub(super) fn watch_flock(&self) -> Option<Sample> {
         let record = self.live.steering_slot.read().record?;
         let raw_ns = OsSource.raw_ns();
-        let line = record.is_followed(raw_ns).then_some(record.guidance.discipline)?;
-        u64::try_from(line.at(raw_ns) / 1000).ok()
+        if !record.is_followed(raw_ns) {
+            return None;
+        }
+        let Ok(flock) = sample(|| Ok::<_, Infallible>(record.guidance.discipline.at(OsSource.raw_ns()) / 1000));
+        if record.line_state(raw_ns) == Following::Synchronised {
+            self.keeper.time().adopt_flock(flock);
+        }
+        self.keeper.follow_flock();
+        Some(flock)
     }
 
-    /// The page's time as guidance, if clocks have to follow that.
-    fn page_guidance(&self) -> Option<(Guidance, u64)> {
-        let now_us = self.live.time.now_us().filter(|_| self.follows_page_time())?;
-        let (h0_ns, l0_ns) = (OsSource.raw_ns(), i64::try_from(now_us.saturating_mul(1000)).ok()?);
-        let discipline = Discipline { h0_ns, l0_ns, ..Discipline::default() };
-        Some((Guidance { discipline, in_force: true, ..Guidance::default() }, h0_ns))
+    /// The OS clock or the page's time, as a line. The source must not read the OS clock again, because that may be set meanwhile.
+    fn without_flock(&self, base: &dyn TimeSource, raw_ns: u64) -> Result<Option<(Guidance, u64)>, SourceFailed> {
+        let mut reading = base.reading()?;
+        if !self.keeper.expects(reading.wall_ns / 1000) {
+            let os = sample(|| {
+                reading = base.reading()?;
+                Ok(reading.wall_ns / 1000)
+            })?;
+            let (verdict, shown) = self.keeper.decide(os, Purpose::Reading);
+            if verdict.is_page_time() {
+                (reading.wall_ns, reading.holds_ns) = (shown.wall_us().saturating_mul(1000), u64::MAX);
+            }
+        }
+        // The slews are zero. Their length says for how long the source may count from this reading.
+        let discipline =
+            Discipline { h0_ns: raw_ns, l0_ns: reading.wall_ns, slew_ns: reading.holds_ns, ..Discipline::default() };
+        Ok(Some((Guidance { discipline, in_force: true, ..Guidance::default() }, raw_ns)))
     }
 }
 
 impl GuidanceSource for PageSteering {
-    fn guidance(&self, _base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed> {
+    fn guidance(&self, base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed> {
         let SlotContent { record, damaged } = self.live.steering_slot.read();
         let raw_ns = OsSource.raw_ns(); // read after the slot, so that the record is not from the future
         if damaged {
             self.damaged.fetch_add(1, Ordering::Relaxed);
+        }
+        let is_on_line = record.is_some_and(|record| record.is_followed(raw_ns));
+        if is_on_line {
+            self.keeper.follow_flock();
         }
         let (found, limit_us) = match record.map(|record| (record.guidance, record.following(raw_ns))) {
             Some((guidance, Following::Synchronised | Following::Stale)) => {
                 (Ok(Some((guidance, raw_ns))), guidance.limit_us)
             }
             Some((guidance, Following::Waiting)) if guidance.refuse => (Err(SourceFailed::NotReady), None),
-            _ => (Ok(self.page_guidance()), None),
+            // The member has left. Its time continues, but it no longer vouches for an error bound or a drift limit.
+            Some((guidance, _)) if is_on_line => (Ok(Some((Guidance { error_ns: None, ..guidance }, raw_ns))), None),
+            _ => (self.without_flock(base, raw_ns), None),
         };
         self.limit_us.store(limit_us.unwrap_or(NONE), Ordering::Relaxed);
         found
@@ -237,8 +261,8 @@ mod tests {
 
     const ROUND_NS: u64 = 1_000_000_000;
 
-    /// A line is stale after five rounds, and is followed for a minute or ten rounds. If the publisher has left, or uses another
-    /// counter, it is not followed at all.
+    /// A line is stale after five rounds, and is followed for a minute or ten rounds. That also holds if the publisher
+    /// has left. If it uses another counter, the line is not followed at all.
     #[test]
     fn a_line_ages() {
         let now_ns = 1 << 50;
@@ -264,6 +288,8 @@ mod tests {
         let slow = SteeringRecord { round_ns: 60 * ROUND_NS, ..aged(500 * ROUND_NS) };
         assert_eq!(slow.following(now_ns), Following::Stale);
         assert_eq!(SteeringRecord { left: true, ..aged(0) }.following(now_ns), Following::Detached);
+        assert!(SteeringRecord { left: true, ..aged(DETACHED_NS) }.is_followed(now_ns));
+        assert!(!SteeringRecord { left: true, ..aged(DETACHED_NS + 1) }.is_followed(now_ns));
         assert_eq!(aged(0).following(now_ns - AHEAD_NS - 1), Following::Detached);
         assert_eq!(aged(0).following(now_ns - AHEAD_NS), Following::Synchronised);
         let waiting = SteeringRecord { guidance: Guidance { in_force: false, ..aged(0).guidance }, ..aged(0) };

@@ -66,10 +66,17 @@ fn shows(source: &impl TimeSource, line: &Discipline) -> bool {
     (line.at(before)..=line.at(after)).contains(&wall_ns)
 }
 
-/// All clocks of the page follow the published line and its drift limit. After the publisher has left, they show their base at
-/// once.
+/// Whether a source shows the time of this line by another monotonic clock, which a time service may slew.
+fn is_near(source: &impl TimeSource, line: &Discipline) -> bool {
+    const SLEWED_NS: i64 = SECOND_NS / 10;
+    let (before, wall_ns, after) = (OsSource.raw_ns(), source.wall_ns().expect("a time"), OsSource.raw_ns());
+    (line.at(before) - SLEWED_NS..=line.at(after) + SLEWED_NS).contains(&wall_ns)
+}
+
+/// All clocks of the page follow the published line and its drift limit. After the publisher has left, they continue along
+/// the line, without its error bound and drift limit.
 #[test]
-fn clocks_follow_the_member_until_it_leaves() {
+fn clocks_follow_the_member() {
     let directory = Directory::new();
     let (page, other) = (open(&directory.path().join("page")), open(&directory.path().join("page")));
     let source = source(&other);
@@ -93,9 +100,18 @@ fn clocks_follow_the_member_until_it_leaves() {
     let reading = source.bounded_reading().expect("a reading");
     assert!(reading.bound.is_some_and(|bound| bound.source == BoundSource::Flock && bound.error_ns >= 42_000));
     drop(role);
-    assert_eq!((other.status().following, source.wall_ns()), (Following::Detached, Ok(BASE_NS)));
+    assert_eq!(other.status().following, Following::Detached);
+    assert!(shows(&source, &guidance.discipline));
     assert_eq!((source.bounded_reading().map(|reading| reading.bound), other.status().error_ns), (Ok(None), None));
     assert_eq!(source.max_drift_us(Some(500_000)), Some(500_000));
+}
+
+/// Without a line, clocks refuse for as long as a member says so.
+#[test]
+fn clocks_refuse_until_the_member_leaves() {
+    let directory = Directory::new();
+    let page = open(&directory.path().join("page"));
+    let source = source(&page);
     let refusing = Guidance { refuse: true, ..Guidance::default() };
     let mut role = take(&page, LONG_ROUND_NS);
     role.publish(&refusing, State::Joining).expect("it has the role");
@@ -165,7 +181,8 @@ fn a_killed_member_is_replaced() {
     }
     assert!(shows(&source, &own.discipline));
     heir.publish(&Guidance::default(), State::Joining).expect("it has the role");
-    assert_eq!(source.wall_ns(), Ok(BASE_NS), "the inherited line has ended");
+    assert_eq!(page.status().following, Following::PageTime, "the inherited line has ended");
+    assert!(is_near(&source, &own.discipline));
 }
 
 /// A publisher that continues after a long stop finds that it was replaced. It never publishes again, and clocks do not notice
@@ -226,16 +243,18 @@ fn flipped_bits_do_not_move_clocks() {
     assert!(page.status().damaged_steering >= 8 * 15 * 8, "each word of the current record");
 }
 
-/// If both steering records are damaged, clocks show their base.
+/// If both steering records are damaged, clocks continue with the page's time, which came from the flock.
 #[test]
-fn without_a_valid_record_clocks_are_detached() {
+fn without_a_valid_record_clocks_keep_the_time() {
     let directory = Directory::new();
     let path = directory.path().join("page");
     let page = open(&path);
     let mut role = take(&page, LONG_ROUND_NS);
-    role.publish(&ahead(SECOND_NS), State::Synchronised).expect("it has the role");
+    let line = ahead(SECOND_NS);
+    role.publish(&line, State::Synchronised).expect("it has the role");
     overwrite_memory(&path, STEERING.start + 8, &[0x5a; 240]);
-    assert_eq!((page.status().following, source(&page).wall_ns()), (Following::Detached, Ok(BASE_NS)));
+    assert_eq!(page.status().following, Following::PageTime);
+    assert!(is_near(&source(&page), &line.discipline));
     assert!(page.status().damaged_steering > 0);
 }
 
@@ -314,7 +333,61 @@ fn a_member_publishes_its_line() {
     let error = refused(&page);
     assert!(matches!(error, Fault::Taken { .. }), "{error:?}");
     member.stop();
-    assert_eq!((page.status().following, source.wall_ns()), (Following::Detached, Ok(BASE_NS)));
+    assert_eq!(page.status().following, Following::Detached);
+}
+
+/// A member that leaves hands its line to its successor at once, whatever the OS clock shows. If the successor refuses timestamps until
+/// it is synchronised, that does not apply to this line.
+#[test]
+fn a_restart_keeps_the_line() {
+    for by_ns in [2 * SECOND_NS, 600 * SECOND_NS, 800_000_000 * SECOND_NS].into_iter().flat_map(|ns| [ns, -ns]) {
+        let directory = Directory::new();
+        let page = open(&directory.path().join("page"));
+        let (source, line) = (source(&page), ahead(by_ns));
+        take(&page, LONG_ROUND_NS).publish(&line, State::Synchronised).expect("it has the role");
+        assert!(shows(&source, &line.discipline));
+        for refuse in [false, true] {
+            let mut heir = take(&page, LONG_ROUND_NS);
+            heir.publish(&Guidance { refuse, ..Guidance::default() }, State::Joining).expect("it has the role");
+            assert!(shows(&source, &line.discipline));
+        }
+    }
+}
+
+/// The page's time follows a step of the flock in both directions, although no clock is read meanwhile. A process that starts after the
+/// line has ended continues there.
+#[test]
+fn the_page_remembers_a_step_of_the_flock() {
+    for step_ns in [3 * 3_600 * SECOND_NS, -3 * 3_600 * SECOND_NS] {
+        let directory = Directory::new();
+        let path = directory.path().join("page");
+        let mut role = take(&open(&path), LONG_ROUND_NS);
+        let stepped = ahead(600 * SECOND_NS + step_ns);
+        for guidance in [ahead(600 * SECOND_NS), stepped, Guidance::default()] {
+            role.publish(&guidance, State::Synchronised).expect("it has the role");
+        }
+        drop(role);
+        let page = open(&path);
+        assert_eq!(page.status().following, Following::PageTime);
+        assert!(is_near(&source(&page), &stepped.discipline));
+    }
+}
+
+/// Timestamps follow a step of the flock at once: forward, and backward with a new epoch.
+#[test]
+fn timestamps_follow_a_step_of_the_flock() {
+    let directory = Directory::new();
+    let page = open(&directory.path().join("page"));
+    let place = Arc::new(PageState::new(Arc::clone(&page), OnExpiry::Extend, || false));
+    let clock = Clock::sharing(place, source(&page), Config::new(fresh_node));
+    let mut role = take(&page, LONG_ROUND_NS);
+    for (minutes, is_back) in [(0, false), (30, false), (210, false), (-180, true)] {
+        let line = ahead(minutes * 60 * SECOND_NS);
+        role.publish(&line, State::Synchronised).expect("it has the role");
+        let ts = if is_back { clock.advance_epoch("step", true) } else { clock.now() }.expect("a timestamp");
+        let shown_ns = ts.physical_us() as i64 * 1000;
+        assert!((line.discipline.l0_ns..=line.discipline.at(OsSource.raw_ns())).contains(&shown_ns), "{minutes}");
+    }
 }
 
 /// The OS clock with slow readings of its oscillator, so that other threads see more of what a member does.

@@ -1,0 +1,59 @@
+//! How a page watches the time, and what it thinks of a reading for which the lease would have to be extended.
+
+use std::sync::atomic::Ordering;
+
+use super::HostPage;
+use super::page_time::{Purpose, SMALL_STEP_US, Sample, TOLERANCE_US, Verdict};
+use super::time_keeper::{Notice, sample};
+
+/// What a page thinks of a reading that a timestamp would need.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Judgement {
+    /// The lease renewers were able to prepare for it, or it cannot do harm.
+    Expected,
+    /// The page's time has just begun or stepped there.
+    Adopted,
+    /// It is ahead of what the source shows now: the OS clock or the flock has stepped back since.
+    Refuted,
+}
+
+impl HostPage {
+    /// Whether [`HostPage::take_notice`] has something to report. It is fast enough for each timestamp.
+    #[inline]
+    pub fn has_notice(&self) -> bool {
+        self.steering.keeper.has_notice()
+    }
+
+    /// The change in what the clocks of this process follow, since the previous call.
+    pub fn take_notice(&self) -> Option<Notice> {
+        self.steering.keeper.take_notice()
+    }
+
+    /// Compares the page's time with the flock or the OS clock, and returns the time that the clocks of this process show. `None`: the
+    /// application has chosen another source.
+    pub(super) fn watch(&self) -> Option<(Verdict, Sample)> {
+        let os_clock = self.os_clock.as_ref()?;
+        if let Some(flock) = self.steering.watch_flock() {
+            return Some((Verdict::Flock, flock));
+        }
+        let os = sample(|| os_clock().map(u64::cast_signed).ok_or(())).ok()?;
+        Some(self.steering.keeper.decide(os, Purpose::Watching))
+    }
+
+    /// Judges a reading of the clocks of this process. The first one begins the page's time.
+    pub(super) fn judge(&self, reading_us: u64) -> Judgement {
+        let Some((_, shown)) = self.watch() else { return Judgement::Expected };
+        if reading_us.cast_signed() > shown.wall_us().saturating_add_unsigned(SMALL_STEP_US) {
+            return Judgement::Refuted;
+        }
+        let time = self.steering.keeper.time();
+        if time.lead_us().is_none() {
+            if reading_us < self.live.state.latest().physical_us() {
+                return Judgement::Expected;
+            }
+            time.adopt(shown);
+        }
+        let prepared_us = self.renewals.lead_us.swap(shown.lead_us, Ordering::Relaxed);
+        if prepared_us.abs_diff(shown.lead_us) <= TOLERANCE_US { Judgement::Expected } else { Judgement::Adopted }
+    }
+}
