@@ -51,3 +51,19 @@ def test_a_new_page_follows_the_replaced_time(tmp_path: Path) -> None:
     last = page.last
     assert last is not None
     assert page.now() > last
+
+
+@pytest.mark.skipif(BACKEND == "pure", reason="host pages need the compiled backend")
+def test_a_step_of_the_replaced_time_is_followed_at_once(tmp_path: Path) -> None:
+    """A test that moves the time forward by half an hour does not have to wait for the host page."""
+    path = tmp_path / "host.page"
+    Clock.open(path).now()
+    said = subprocess.run(
+        [sys.executable, "-c", PROGRAM, str(path)],
+        env=environment(LD_PRELOAD=str(preloaded(tmp_path, EARLIER.replace("-= 5400", "+= 1800")))),
+        capture_output=True,
+        text=True,
+        timeout=60,
+        check=False,
+    )
+    assert (said.stdout.split(), said.stderr) == (["attached", "True"], "")

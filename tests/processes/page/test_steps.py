@@ -10,6 +10,7 @@ import os
 import struct
 import time
 from pathlib import Path
+from typing import Any
 
 import pytest
 
@@ -24,7 +25,7 @@ STEERING_AT, STEERING_SIZE = 264, 240
 YEAR_S = 365 * 86_400
 
 
-def _described(page: Path, os_ahead_s: float = 0) -> dict:  # type: ignore[type-arg]
+def _described(page: Path, os_ahead_s: float = 0) -> dict[str, Any]:
     """What ``flocktime inspect`` finds on a host whose OS clock is so far ahead."""
     now, content = Moment.now(), page.read_bytes()
     now = Moment(now.wall_us + round(os_ahead_s * 1e6), now.raw_ns, now.boot, now.uptime_us)
@@ -69,7 +70,7 @@ def test_a_short_mistake_binds_nobody(
     inspected = _described(page, mistake_s)
     assert inspected["memory"]["flock"]["discipline"] == "page"
     assert "ahead of the page's own time" in as_text(inspected)
-    os_clock.set_wall(0)
+    os_clock.set_wall(-mistake_s)
     _wait_for_log(clock, caplog, "agrees with the host page again")
     assert (_shows(Clock.open(page), 0), _discipline(clock), len(caplog.records)) == (True, "none", 2)
 
@@ -115,6 +116,6 @@ def test_the_time_of_the_flock_outlasts_its_member(wrong_s: int, page: Path, cap
     assert _described(page, wrong_s)["memory"]["own_time"]["reason"] == "flock"
     with Flock("127.0.0.1:0", page=page, source=os_clock) as successor:
         assert (_shows(successor.clock, 0), _shows(clock, 0), _discipline(clock)) == (True, True, "page")
-    os_clock.set_wall(0)
+    os_clock.set_wall(-wrong_s)
     _wait_for_log(clock, caplog, "agrees with the host page again")
     assert _discipline(clock) == "detached"

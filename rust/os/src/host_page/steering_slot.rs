@@ -292,6 +292,9 @@ mod tests {
         assert!(!SteeringRecord { left: true, ..aged(DETACHED_NS + 1) }.is_followed(now_ns));
         assert_eq!(aged(0).following(now_ns - AHEAD_NS - 1), Following::Detached);
         assert_eq!(aged(0).following(now_ns - AHEAD_NS), Following::Synchronised);
+        let left = SteeringRecord { left: true, ..aged(0) }.to_words();
+        assert_eq!(left[6] & LEFT, 0, "earlier versions must not go to the OS clock");
+        assert!(SteeringRecord::from_words(&left).is_some_and(|record| record.left));
         let waiting = SteeringRecord { guidance: Guidance { in_force: false, ..aged(0).guidance }, ..aged(0) };
         assert_eq!(waiting.following(now_ns), Following::Waiting);
         assert_eq!(waiting.following(now_ns + 5 * ROUND_NS + 1), Following::Detached);
