@@ -57,7 +57,7 @@ _LEFT: Final = 4 | 16
 
 @dataclass(frozen=True, slots=True)
 class Moment:
-    """The time of the inspection: wall clock, raw monotonic clock, boot, and the time since then. The last three may be unknown."""
+    """The time of the inspection: wall clock, raw monotonic clock, boot and uptime. The last three may be unknown."""
 
     wall_us: int
     raw_ns: int | None

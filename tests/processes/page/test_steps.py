@@ -1,4 +1,4 @@
-"""A host page follows a step of the OS clock that lasts, but no short mistake, and keeps the time of a flock whose member is away.
+"""A host page follows a lasting step of the OS clock, but no short mistake, and keeps the time of a flock whose member is away.
 
 ``rust/os/src/host_page/page_time/tests.rs`` tests the limits. Here a minute passes by moving a moment in the shared memory.
 """
@@ -101,8 +101,8 @@ def test_a_clock_that_a_test_moves_is_followed_at_once(page: Path, caplog: pytes
 
 @pytest.mark.parametrize("wrong_s", [2, -2, 600, -600, 25 * YEAR_S, -25 * YEAR_S])
 def test_the_time_of_the_flock_outlasts_its_member(wrong_s: int, page: Path, caplog: pytest.LogCaptureFixture) -> None:
-    """The OS clock is wrong. Timestamps stay right after the member has left, after its line has ended, and with a successor that is
-    not synchronised. They return to the OS clock when that is set right."""
+    """The OS clock is wrong. Timestamps stay right after the member has left, after its line has ended, and with a successor
+    that is not synchronised. They return to the OS clock when that is set right."""
     os_clock = SkewedSource(wrong_s)
     with flocks(3) as others:
         peers = [str(other.address) for other in others]

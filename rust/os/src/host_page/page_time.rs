@@ -97,6 +97,7 @@ pub(super) enum Purpose {
 /// What processes have seen of the OS clock and the flock. Moments are those of the monotonic clock, and zero means none.
 #[derive(Debug, Default)]
 #[repr(C)]
+#[allow(clippy::struct_field_names, reason = "the unit")]
 pub(super) struct Watch {
     /// When a process last compared the page's time with a clock.
     watched_us: AtomicU64,
