@@ -26,7 +26,7 @@ HOSTILE = {
     "twice": f"{ahead.now().to_hex()},{ahead.now().to_hex()}",
     "the largest": "f" * 32,
     "2051": Timestamp(2_556_144_000_000_000, node=1).to_hex(),
-    "epoch 9": Timestamp(ahead.now().physical_us, node=1, epoch=9).to_hex(),
+    "epoch 9000": Timestamp(ahead.now().physical_us, node=1, epoch=9_000).to_hex(),
 }
 
 

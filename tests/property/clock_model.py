@@ -40,6 +40,8 @@ class ModelClock:
         if last is not None:
             self.state = max(self.state, (last.epoch, _word(last)))
         self.begun = last is not None
+        self.is_told = last is not None or epoch > 0
+        self.started_ns = self.monotonic_ns()
         self.stepped_ns: int | None = None
         self.counts = dict.fromkeys(COUNTED, 0)
 
@@ -63,8 +65,9 @@ class ModelClock:
             self.counts[name] += 1
         if merged[0] > self.state[0]:
             self.counts["epochs_adopted"] += 1
-            if not trusted and self.begun:
-                self.stepped_ns = self.monotonic_ns()
+            if not trusted and self.is_guarded():
+                in_advance = merged[0] - self.state[0] - 1
+                self.stepped_ns = self.monotonic_ns() + in_advance * MINUTE_NS
         return self.received(merged, physical)
 
     def advance_epoch(self, reason: str, *, force: bool = False) -> Timestamp:
@@ -147,7 +150,7 @@ class ModelClock:
             if policy == "clamp":
                 theirs = (remote.epoch, self.clamped(physical))
             counted = "clamped" if policy == "clamp" else "adopted_beyond_limit"
-        if theirs[0] > state[0] and not trusted and self.begun and not self.may_step(theirs[0]):
+        if theirs[0] > state[0] and not trusted and self.is_guarded() and not self.may_step(theirs[0]):
             self.refuse("refused_epoch")
             raise EpochError("refused", remote=remote, epoch=self.state[0], proposed=theirs[0])
         if remote.node == self.node and self.is_collision(theirs, state):
@@ -177,8 +180,18 @@ class ModelClock:
         """``ignore`` keeps the state."""
         return state
 
+    def is_guarded(self) -> bool:
+        """Only a clock without a timestamp and without a given epoch accepts any epoch."""
+        return self.begun or self.is_told
+
+    def is_joining(self) -> bool:
+        """The clock is in its first minute and in epoch 0, and was not told its epoch."""
+        return not self.is_told and self.state[0] == 0 and self.monotonic_ns() - self.started_ns < MINUTE_NS
+
     def may_step(self, proposed: int) -> bool:
-        """The epoch may rise by one, a minute after the latest untrusted step."""
+        """The epoch may rise by one, a minute after the latest untrusted step, or up to 15 while the clock joins."""
+        if self.is_joining():
+            return proposed <= 15
         return proposed == self.state[0] + 1 and self.minute_has_passed()
 
     def minute_has_passed(self) -> bool:

@@ -16,8 +16,8 @@ MINUTE_US = 60_000_000
 
 @pytest.fixture
 def clock(manual_source: ManualSource) -> Clock:
-    """A clock that has issued a timestamp, so that the limits for epochs apply."""
-    clock = Clock(node=1, source=manual_source)
+    """A clock that knows its epoch and has issued a timestamp, so that all limits for epochs apply."""
+    clock = Clock(node=1, source=manual_source, last=stamp(0))
     clock.now()
     return clock
 
@@ -58,7 +58,8 @@ def test_a_jump_is_refused(clock: Clock) -> None:
         assert (error.remote, error.epoch, error.proposed) == (remote, 0, proposed)
         assert str(error) == (
             f"timestamp from node 000000000002 has epoch {proposed}, but this clock is in epoch 0, and the epoch rises by one "
-            "at a time. If the timestamp is right, pass trusted=True to Clock.update."
+            f"at a time. If epoch {proposed} is right, start this service with Clock(epoch={proposed}), or pass trusted=True "
+            "to Clock.update."
         )
     assert snapshot(clock) == before
     assert clock.stats().refused_epoch == 3
@@ -193,13 +194,16 @@ def test_a_clock_is_new_until_its_first_timestamp(begin: str, manual_source: Man
     }
     started.get(begin, lambda: None)()
     with pytest.raises(EpochError):
-        clock.update(stamp(NOW_US, 5, node=2, epoch=2))
+        clock.update(stamp(NOW_US, 5, node=2, epoch=16))
 
 
-def test_a_given_epoch_leaves_a_clock_new(manual_source: ManualSource) -> None:
-    """A clock that was created with ``epoch=`` may still join in any epoch."""
+def test_a_given_epoch_ends_the_exception(manual_source: ManualSource) -> None:
+    """A clock that was created with an epoch above 0 follows single steps from its first message on."""
     clock = Clock(node=1, source=manual_source, epoch=5)
-    assert clock.update(stamp(NOW_US, 5, node=2, epoch=700)).epoch == 700
+    for proposed in (7, 700):
+        with pytest.raises(EpochError):
+            clock.update(stamp(NOW_US, 5, node=2, epoch=proposed))
+    assert clock.update(stamp(NOW_US, 5, node=2, epoch=6)).epoch == 6
 
 
 def test_the_drift_limit_holds_for_a_new_clock(manual_source: ManualSource) -> None:

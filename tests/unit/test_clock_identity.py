@@ -150,7 +150,7 @@ def test_at_most_sixteen_refused_nodes_are_kept(manual_clock: Clock) -> None:
 def test_only_drift_adds_a_refused_node(manual_clock: Clock) -> None:
     """Other refusals, and timestamps that a policy lets pass, do not."""
     manual_clock.now()
-    for remote in (stamp(NOW_US, node=5, epoch=9), stamp(NOW_US, 7, node=1)):
+    for remote in (stamp(NOW_US, node=5, epoch=16), stamp(NOW_US, 7, node=1)):
         with pytest.raises(Exception, match="timestamp|received"):
             manual_clock.update(remote)
     for policy in ("ignore", "clamp", "adopt"):
@@ -164,3 +164,20 @@ def test_a_reset_clears_the_refused_nodes(manual_clock: Clock) -> None:
     manual_clock.reset("it was me")
     stats = manual_clock.stats()
     assert (stats.refused_nodes, stats.suspects_itself, stats.refused_drift) == ((), False, 3)
+
+
+def test_a_reset_separates_the_copies_of_a_snapshot(manual_source: ManualSource) -> None:
+    """Clocks with the same memory issue equal timestamps. After ``reset`` they do not, and they keep the epoch."""
+    original = Clock(source=manual_source, epoch=2)
+    last = original.now()
+    copies = [Clock(source=manual_source, node=original.node, last=last) for _ in range(2)]
+    assert copies[0].now() == copies[1].now()
+
+    manual_source.advance(1_000_000)
+    for copy in copies:
+        copy.reset("restored from a snapshot")
+    issued = [copy.now() for copy in copies for _ in range(100)]
+    assert len(set(issued)) == len(issued)
+    assert min(issued) > last
+    assert {timestamp.epoch for timestamp in issued} == {2}
+    assert copies[0].update(copies[1].now()).node == copies[0].node

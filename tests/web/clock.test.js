@@ -131,6 +131,14 @@ test("a response without a new timestamp does not count, and the clock says why"
   }
 });
 
+test("a clock that has issued timestamps joins the epoch of its server with the first response", async () => {
+  const flocktime = stamp({ epoch: 700, physicalUs: NOW_MS * 1000 });
+  const clock = new Clock({ fetch: async () => new Response("", { headers: { flocktime } }) });
+  clock.now();
+  await clock.fetch("/");
+  assert.equal(fields(clock.now()).epoch, 700);
+});
+
 test("a request keeps its own headers, and has a timestamp as soon as the server's time is known", async () => {
   const sent = [];
   const flocktime = stamp({ epoch: 3, physicalUs: NOW_MS * 1000 });

@@ -295,7 +295,8 @@ def _epoch(why: str, epoch: int, proposed: int, remote: Any = None, wait_s: floa
     sender = "" if remote is None else f" from node {remote.node:012x}"
     refused = f"timestamp{sender} has epoch {proposed}, but this clock is in epoch {epoch}"
     message = {
-        "jump": f"{refused}, and the epoch rises by one at a time. If the timestamp is right, pass trusted=True to Clock.update.",
+        "jump": f"{refused}, and the epoch rises by one at a time. If epoch {proposed} is right, "
+        f"start this service with Clock(epoch={proposed}), or pass trusted=True to Clock.update.",
         "too soon": f"{refused}, and the next step is allowed in {wait_s:.1f} s. "
         "If the timestamp is right, pass trusted=True to Clock.update.",
         "force": f"advancing from epoch {epoch} to {proposed} without a quorum needs force=True",

@@ -62,6 +62,15 @@ ON_DRIFT = ("reject", "adopt", "ignore", "clamp")
 ON_COLLISION = ("reject", "adopt")
 #: The shortest time between two untrusted steps of the epoch.
 EPOCH_PAUSE_NS = 60_000_000_000
+#: For so long after its start, a clock without a known epoch may take several steps at once, up to this epoch. It is
+#: the highest epoch that a UUID can hold.
+JOINING_NS = 60_000_000_000
+MAX_JOINED_EPOCH = 15
+#: A clock catches up over as many epochs as it can step through in a day. It does not follow a peer that is further
+#: ahead, because one header to a new clock could then make all services use up their epochs.
+MAX_CATCH_UP = 1_440
+#: An older timestamp starts no catching up. Random digits in a header nearly always have a high epoch and such an age.
+CATCH_UP_AGE_US = 86_400_000_000
 #: How long a clock remembers that it has refused a node for drift, and how many nodes it remembers.
 REFUSED_NS = 600_000_000_000
 MAX_REFUSED_NODES = 16
@@ -100,7 +109,8 @@ class Clock(ClockMethods):
             ``"reject"`` raises, and ``"adopt"`` merges it.
         source: a callable that returns ``int`` nanoseconds since 1970; ``None`` for the OS clock.
         last: the clock starts after this timestamp.
-        epoch: the clock starts in this epoch.
+        epoch: the clock starts in this epoch. Pass the current epoch of your services, so that the first timestamps do
+            not sort before stored ones.
         clockbound: the file of a ClockBound daemon. Its error bound of the OS clock then replaces that of the kernel.
 
     Raises:
@@ -118,17 +128,18 @@ class Clock(ClockMethods):
         "__weakref__",
         "_fixed_node",
         "_generation",
+        "_joins_until_ns",
         "_jumps",
         "_loaded",
         "_lock",
         "_name",
+        "_next_step_ns",
         "_node",
         "_policies",
         "_refused_nodes",
         "_source",
         "_state",
         "_stats",
-        "_stepped_ns",
     )  # fmt: skip
     __module__ = "flocktime"
     _Timestamp = Timestamp
@@ -162,7 +173,8 @@ class Clock(ClockMethods):
         self._loaded = last  # until the state passes it
         self._lock = threading.RLock()
         self._generation = forks.generation
-        self._stepped_ns: int | None = None  # monotonic time of the latest untrusted step of the epoch
+        self._next_step_ns: int | None = None  # monotonic time from which the next untrusted step is allowed
+        self._joins_until_ns = self._source.monotonic_ns() + JOINING_NS if last is None else None
         self._refused_nodes: dict[int, int] = {}  # node: monotonic time of its latest refusal for drift, in that order
         self._stats: dict[str, Any] = dict.fromkeys(ClockStats.__annotations__, 0)
         self._stats["last_reset"] = self._stats["last_advance"] = None
@@ -264,6 +276,7 @@ class Clock(ClockMethods):
             ts: the timestamp that came with the message.
             on_drift: replaces the clock's drift policy for this call.
             trusted: merge the timestamp whatever its epoch. By default the epoch may rise by one, and once a minute.
+                A clock that has just started may join a higher epoch (see "Epochs" in ``docs/clock.md``).
 
         Returns:
             A timestamp greater than ``ts`` and than all that this clock has issued or merged. It may be smaller than
@@ -342,19 +355,34 @@ class Clock(ClockMethods):
                     self._stats[counter] += 1
             if remotes and issued.epoch > gate.epoch:
                 if gate.steps is not None:
-                    self._stepped_ns = self._source.monotonic_ns()
+                    self._next_step_ns = self._source.monotonic_ns() + (issued.epoch - gate.epoch) * EPOCH_PAUSE_NS
                 self._stats["epochs_adopted"] += 1
             return issued
 
     def _gate(self, state: State, trusted: bool) -> EpochGate:
-        """How far the epoch may rise. A clock that has neither issued nor loaded a timestamp may join a cluster in any epoch."""
-        is_fresh = self._loaded is None and state[1:] == (0, 0)
+        """How far the epoch may rise. A clock without a timestamp and without a given epoch may join in any epoch."""
+        is_fresh = self._loaded is None and state == (0, 0, 0)
         if trusted or is_fresh:
             return EpochGate(state.epoch, None, 0.0)
+        now_ns = self._source.monotonic_ns()
+        if state.epoch == 0 and self._joins_until_ns is not None and now_ns < self._joins_until_ns:
+            return EpochGate(0, MAX_JOINED_EPOCH, 0.0)
         wait_ns = 0
-        if self._stepped_ns is not None:
-            wait_ns = max(0, self._stepped_ns + EPOCH_PAUSE_NS - self._source.monotonic_ns())
+        if self._next_step_ns is not None:
+            wait_ns = max(0, self._next_step_ns - now_ns)
         return EpochGate(state.epoch, 0 if wait_ns else 1, wait_ns / 1e9)
+
+    def _catch_up(self, refused: Timestamp) -> None:
+        """Take one step towards the epoch of a timestamp that was refused as several epochs ahead, if a step is allowed.
+
+        The sender could have caused the same step with a timestamp of the next epoch, so it gains nothing.
+        """
+        state = self._state
+        if not 1 < refused.epoch - state.epoch <= MAX_CATCH_UP or refused.node == self._node:
+            return
+        if self._gate(state, False).steps == 0 or refused.physical_us + CATCH_UP_AGE_US < self._read_physical():
+            return
+        self._receive([Timestamp(0, node=refused.node, epoch=state.epoch + 1)], None, False)
 
     def _judged(self, refusal: Any) -> DriftError:
         """Remember the refused node, and return the error with what suggests that this clock is behind."""

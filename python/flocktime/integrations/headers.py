@@ -18,6 +18,7 @@ whose clocks you trust (see ``docs/integrations.md``).
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping, MutableMapping, MutableSequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
 from itertools import islice
@@ -27,6 +28,7 @@ from weakref import WeakKeyDictionary
 from flocktime import (
     Clock,
     ClockError,
+    EpochError,
     FlockError,
     HeaderError,
     InvalidTimestamp,
@@ -235,6 +237,9 @@ def _extract(clock: Clock, flock: Flock | None, headers: Any) -> Received:
     try:
         timestamp = clock.update(remote, trusted=trusted)
     except TimestampRefused as error:
+        if isinstance(error, EpochError):
+            with suppress(ClockError):  # the next message tries again
+                clock._catch_up(remote)
         # The traceback would keep the request in memory.
         return Received(clock.now(), sent, "refused", error.with_traceback(None), flock_header, accepted_by)
     # The drift policies "ignore" and "clamp" may return a smaller timestamp.

@@ -162,6 +162,11 @@ impl PyClock {
         delta(py, self.clock.offset_of(remote).map_err(|error| self.refused(py, error))?)
     }
 
+    #[doc = doc!(Clock._catch_up)]
+    fn _catch_up(&self, refused: &Bound<'_, PyTimestamp>) -> PyResult<()> {
+        self.clock.catch_up(refused.get().0).map_err(|error| self.refused(refused.py(), error))
+    }
+
     #[doc = doc!(Clock._bounded_reading)]
     fn _bounded_reading(&self, py: Python<'_>) -> PyResult<Reading> {
         let reading = bounded_reading(self.clock.source(), self.clockbound.as_ref());

@@ -6,7 +6,7 @@ use std::net::{SocketAddr, ToSocketAddrs};
 use std::sync::Arc;
 use std::time::Duration;
 
-use flocktime_core::{Clock, OsSource, TimeSource, Timestamp};
+use flocktime_core::{Clock, ClockError, OsSource, TimeSource, Timestamp};
 use flocktime_flock::correction::Tuning;
 use flocktime_flock::keyring::Keyring;
 use flocktime_flock::{AnchorPolicy, HeaderRefusal, Settings};
@@ -37,7 +37,10 @@ impl FlockClock for AttachedClock {
     }
 
     fn merge(&self, remote: Timestamp, trusted: bool) {
-        let _refusals_are_counted = never_waiting(|| self.0.update(remote, None, trusted));
+        let _refusals_are_counted = never_waiting(|| match self.0.update(remote, None, trusted) {
+            Err(ClockError::Epoch { .. }) => self.0.catch_up(remote),
+            merged => merged.map(drop),
+        });
     }
 }
 

@@ -1,13 +1,28 @@
 //! Limits untrusted steps to a higher epoch to one a minute. It works without a lock, which a fork could leave locked in the
 //! child.
+//!
+//! A clock that has just started may take its first steps in advance, to join services that are in a higher epoch. It then waits
+//! a minute for each of them, so that no epoch beyond [`MAX_JOINED_EPOCH`] is reached sooner than by single steps.
 
 use crate::sync::{AtomicU64, Ordering, advance};
 
 const PAUSE_US: u64 = 60_000_000;
+/// For so long after its start, a clock without a known epoch may take several steps at once.
+pub(crate) const JOINING_NS: u64 = 60_000_000_000;
+/// The highest epoch that a clock joins in this way. It is the highest epoch that a UUID can hold.
+pub(crate) const MAX_JOINED_EPOCH: u16 = 15;
+/// A clock catches up over as many epochs as it can step through in a day. It does not follow a peer that is further ahead,
+/// because one header to a new clock could then make all services use up their epochs.
+pub(crate) const MAX_CATCH_UP: u16 = 1_440;
+/// An older timestamp starts no catching up. Random digits in a header nearly always have a high epoch and such an age.
+pub(crate) const CATCH_UP_AGE_US: u64 = 86_400_000_000;
+/// A longer wait is the result of a time that has wrapped. One pause is added for a thread that has read the time earlier.
+const MAX_WAIT_US: u64 = (MAX_JOINED_EPOCH as u64 + 1) * PAUSE_US;
 const TIME_BITS: u32 = 48; // of microseconds: monotonic time wraps after 8.9 years, compared modulo
 const TIME_MASK: u64 = (1 << TIME_BITS) - 1;
 
 /// The latest untrusted step: `epoch 16 | monotonic microseconds 48`. Zero means none, because no step leads to epoch 0.
+/// After steps in advance the time lies in the future: it is when the last of them would have been allowed.
 ///
 /// The step is recorded before the clock's state is raised. Any thread may then raise the state to the recorded epoch without
 /// another record.
@@ -25,10 +40,11 @@ impl StepRecord {
         self.0.store(0, Ordering::Release);
     }
 
-    /// Records the step to `to`, if it is still allowed. If another thread recorded a different step meanwhile, the error says how
-    /// many microseconds are left until the next one.
-    pub(crate) fn take(&self, to: u16, now_ns: u64) -> Result<(), u64> {
-        let taken = u64::from(to) << TIME_BITS | (now_ns / 1000) & TIME_MASK;
+    /// Records the steps from `from` up to `to`, if they are still allowed. If another thread recorded a different step meanwhile,
+    /// the error says how many microseconds are left until the next one.
+    pub(crate) fn take(&self, from: u16, to: u16, now_ns: u64) -> Result<(), u64> {
+        let in_advance_us = u64::from(to - from - 1) * PAUSE_US;
+        let taken = u64::from(to) << TIME_BITS | (now_ns / 1000 + in_advance_us) & TIME_MASK;
         let recorded = advance(&self.0, |record| match wait_us(record, to, now_ns) {
             0 if epoch_of(record) == to => Ok(record),
             0 => Ok(taken),
@@ -43,8 +59,8 @@ const fn epoch_of(record: u64) -> u16 {
 }
 
 const fn wait_us(record: u64, to: u16, now_ns: u64) -> u64 {
-    let elapsed_us = (now_ns / 1000).wrapping_sub(record & TIME_MASK) & TIME_MASK;
-    if record == 0 || epoch_of(record) == to { 0 } else { PAUSE_US.saturating_sub(elapsed_us) }
+    let left_us = ((record & TIME_MASK) + PAUSE_US).wrapping_sub(now_ns / 1000) & TIME_MASK;
+    if record == 0 || epoch_of(record) == to || left_us > MAX_WAIT_US { 0 } else { left_us }
 }
 
 #[cfg(all(test, not(loom)))]
@@ -57,7 +73,7 @@ mod tests {
     fn taken(to: u16, at_ns: u64) -> StepRecord {
         let record = StepRecord::default();
         assert_eq!(record.wait_us(to, at_ns), 0);
-        assert_eq!(record.take(to, at_ns), Ok(()));
+        assert_eq!(record.take(to - 1, to, at_ns), Ok(()));
         record
     }
 
@@ -66,8 +82,18 @@ mod tests {
     fn the_recorded_step_may_be_repeated() {
         let record = taken(5, START);
         assert_eq!(record.wait_us(5, START + 30 * SECOND), 0);
-        assert_eq!(record.take(5, START + 30 * SECOND), Ok(()));
+        assert_eq!(record.take(4, 5, START + 30 * SECOND), Ok(()));
         assert_eq!(record.wait_us(6, START + 60 * SECOND), 0);
+    }
+
+    /// Each step that is taken in advance costs its minute.
+    #[test]
+    fn steps_in_advance_delay_the_next_one() {
+        let record = StepRecord::default();
+        assert_eq!(record.take(0, MAX_JOINED_EPOCH, START), Ok(()));
+        assert_eq!(record.wait_us(16, START), 15 * PAUSE_US);
+        assert_eq!(record.wait_us(16, START + 899 * SECOND), 1_000_000);
+        assert_eq!(record.wait_us(16, START + 901 * SECOND), 0);
     }
 
     /// Times are compared modulo 48 bits.
@@ -94,10 +120,10 @@ mod models {
             loom::model(move || {
                 let record = Arc::new(StepRecord::default());
                 let other = Arc::clone(&record);
-                let thread = thread::spawn(move || other.take(second, 1_000).is_ok());
-                let passed = [record.take(first, 1_000).is_ok(), thread.join().unwrap()];
+                let thread = thread::spawn(move || other.take(second - 1, second, 1_000).is_ok());
+                let passed = [record.take(first - 1, first, 1_000).is_ok(), thread.join().unwrap()];
                 assert_eq!(passed.iter().filter(|&&passed| passed).count(), passing);
-                assert_eq!(record.take(9, 1_000), Err(PAUSE_US), "the next step has to wait");
+                assert_eq!(record.take(8, 9, 1_000), Err(PAUSE_US), "the next step has to wait");
             });
         }
     }

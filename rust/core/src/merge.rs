@@ -7,6 +7,7 @@
 //! The state of a clock is a [`Timestamp`]: the latest one that it issued or adopted, with its own node. After a tick the state
 //! is the timestamp that is issued, so that one swap changes node and time together.
 
+use crate::epoch_gate::MAX_JOINED_EPOCH;
 use crate::layout::{HORIZON, UNIT};
 use crate::{ClockError, EpochRefusal, Timestamp};
 
@@ -57,6 +58,8 @@ impl Default for Policies {
 pub enum EpochGate {
     /// Any distance: the caller trusts the timestamp, or this clock has not issued anything yet.
     Open,
+    /// From epoch 0 up to epoch 15: this clock has just started, and was not told its epoch.
+    Joining,
     /// One step above `from`.
     Step {
         /// The epoch before the call.
@@ -176,8 +179,13 @@ pub fn adopt(
 }
 
 fn pass(gate: EpochGate, remote: Timestamp) -> Result<(), ClockError> {
-    let EpochGate::Step { from, wait_us } = gate else { return Ok(()) };
     let proposed = remote.epoch();
+    let (from, wait_us) = match gate {
+        EpochGate::Open => return Ok(()),
+        EpochGate::Joining if proposed <= MAX_JOINED_EPOCH => return Ok(()),
+        EpochGate::Joining => (0, 0),
+        EpochGate::Step { from, wait_us } => (from, wait_us),
+    };
     let why = match (proposed - from, wait_us) {
         (1, 0) => return Ok(()),
         (1, _) => EpochRefusal::TooSoon { wait_us },

@@ -2,6 +2,7 @@
 
 use super::Clock;
 use crate::counters::count;
+use crate::epoch_gate::{CATCH_UP_AGE_US, MAX_CATCH_UP};
 use crate::layout::MAX_BATCH;
 use crate::merge::{self, EpochGate, OnDrift, Policies};
 use crate::shared_state::Stopped;
@@ -52,6 +53,28 @@ impl<S: TimeSource> Clock<S> {
         self.receive(&remotes[..remotes.len().min(MAX_BATCH)], physical, on_drift, trusted)
     }
 
+    /// Takes one step towards the epoch of a timestamp that was refused as several epochs ahead, if a step is allowed. The sender
+    /// could have caused the same step with a timestamp of the next epoch, so it gains nothing.
+    ///
+    /// # Errors
+    ///
+    /// As [`Clock::update`].
+    #[cold]
+    pub fn catch_up(&self, refused: Timestamp) -> Result<(), ClockError> {
+        let state = self.latest();
+        let behind = refused.epoch().saturating_sub(state.epoch());
+        let must_wait = matches!(self.gate(state, false), EpochGate::Step { wait_us: 1.., .. });
+        if !(2..=MAX_CATCH_UP).contains(&behind) || refused.node() == state.node() || must_wait {
+            return Ok(());
+        }
+        let physical = self.read_physical()?;
+        if refused.physical_us() + CATCH_UP_AGE_US < physical {
+            return Ok(());
+        }
+        let next = Timestamp::from_parts(0, 0, refused.node(), state.epoch() + 1);
+        self.receive(&[next], physical, None, false).map(drop)
+    }
+
     /// The drift limit in microseconds. That of a flock may be lower than the configured one.
     #[inline]
     pub fn max_drift_us(&self) -> Option<u64> {
@@ -85,7 +108,7 @@ impl<S: TimeSource> Clock<S> {
             }
             raised = adopted.epoch() > state.epoch();
             if raised && !self.may_leap(state, trusted) {
-                let taken = self.state.steps().take(adopted.epoch(), self.source.monotonic_ns());
+                let taken = self.state.steps().take(state.epoch(), adopted.epoch(), self.source.monotonic_ns());
                 taken.map_err(|wait_us| ClockError::Epoch {
                     remote: remotes.iter().copied().max(),
                     epoch: state.epoch(),
@@ -106,17 +129,21 @@ impl<S: TimeSource> Clock<S> {
         Ok(issued)
     }
 
-    /// Whether the epoch may rise by any number of steps. A clock that has neither issued nor loaded a timestamp may join a cluster in
-    /// any epoch.
+    /// Whether the epoch may rise by any number of steps. A clock without a timestamp and without a given epoch may join in any
+    /// epoch.
     fn may_leap(&self, state: Timestamp, trusted: bool) -> bool {
-        trusted || self.loaded.is_none() && state.physical_us() == 0 && state.logical() == 0
+        trusted || self.loaded.is_none() && state.without_node() == 0
     }
 
     fn gate(&self, state: Timestamp, trusted: bool) -> EpochGate {
         if self.may_leap(state, trusted) {
             return EpochGate::Open;
         }
-        let wait_us = self.state.steps().wait_us(state.epoch().wrapping_add(1), self.source.monotonic_ns());
+        let now_ns = self.source.monotonic_ns();
+        if state.epoch() == 0 && now_ns < self.joins_until_ns {
+            return EpochGate::Joining;
+        }
+        let wait_us = self.state.steps().wait_us(state.epoch().wrapping_add(1), now_ns);
         EpochGate::Step { from: state.epoch(), wait_us }
     }
 
