@@ -219,3 +219,12 @@ def _write_metadata(folder: Path) -> None:
     (info / "METADATA").write_text("Metadata-Version: 2.1\nName: flocktime\nVersion: 0\n")
     lines = [line for group, names in groups.items() for line in (f"[{group}]", *map(" = ".join, names.items()))]
     (info / "entry_points.txt").write_text("\n".join(lines))
+
+
+def test_a_span_leaves_a_new_clock_free_to_join() -> None:
+    """A span at the start of a service does not keep its clock from the epoch of the other services."""
+    clock, provider = Clock(), TracerProvider()
+    provider.add_span_processor(TimestampSpanProcessor(clock))
+    provider.get_tracer("orders").start_span("start").end()
+    assert clock.last is not None
+    assert clock.update(Clock(epoch=2).now()).epoch == 2

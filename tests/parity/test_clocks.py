@@ -131,6 +131,10 @@ class BothClocks(RuleBasedStateMachine):
     def now(self) -> None:
         self.pair.both(lambda clock, _: clock.now())
 
+    @rule()
+    def now_on_the_side(self) -> None:
+        self.pair.both(lambda clock, _: clock._now_on_the_side())
+
     @rule(n=st.sampled_from([-1, 0, 1, 3, 4097, 65_537]))
     def now_many(self, n: int) -> None:
         self.pair.both(lambda clock, _: clock.now_many(n))

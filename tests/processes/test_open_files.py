@@ -46,7 +46,7 @@ def fail(expected, call):
 limits = resource.getrlimit(resource.RLIMIT_NOFILE)
 resource.setrlimit(resource.RLIMIT_NOFILE, (0, limits[1]))
 fail("DriftError", lambda: clock.update(ahead))
-fail("EpochError", lambda: clock.update(Timestamp(NOW_US, epoch=16)))
+fail("EpochError", lambda: clock.update(Timestamp(NOW_US, epoch=9)))
 fail("NodeCollision", lambda: clock.update(Timestamp(NOW_US + 1, node=1)))
 fail("InvalidTimestamp", lambda: Timestamp.from_str("noon"))
 fail("SourceError", broken.now)

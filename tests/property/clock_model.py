@@ -41,6 +41,7 @@ class ModelClock:
             self.state = max(self.state, (last.epoch, _word(last)))
         self.begun = last is not None
         self.is_told = last is not None or epoch > 0
+        self.issued_only_on_the_side = False
         self.started_ns = self.monotonic_ns()
         self.stepped_ns: int | None = None
         self.counts = dict.fromkeys(COUNTED, 0)
@@ -49,6 +50,12 @@ class ModelClock:
 
     def now(self) -> Timestamp:
         return self.issue(self.state, self.reading())
+
+    def _now_on_the_side(self) -> Timestamp:
+        only_on_the_side = self.issued_only_on_the_side or not self.is_guarded()
+        issued = self.now()
+        self.issued_only_on_the_side = only_on_the_side
+        return issued
 
     def now_many(self, n: int) -> list[Timestamp]:
         return [self.now() for _ in range(n)]
@@ -115,6 +122,7 @@ class ModelClock:
         word = self.tick(merged[1], physical)
         self.counts["carries"] += word % 4096 == 0 and word // 4096 > physical
         self.state, self.begun = (merged[0], word), True
+        self.issued_only_on_the_side = False
         return self.stamped(self.state)
 
     def received(self, merged: State, physical: int) -> Timestamp:
@@ -185,8 +193,8 @@ class ModelClock:
         return self.begun or self.is_told
 
     def is_joining(self) -> bool:
-        """The clock is in its first minute and in epoch 0, and was not told its epoch."""
-        return not self.is_told and self.state[0] == 0 and self.monotonic_ns() - self.started_ns < MINUTE_NS
+        """The clock is in its first minute, and only the library has issued its timestamps."""
+        return self.issued_only_on_the_side and self.monotonic_ns() - self.started_ns < MINUTE_NS
 
     def may_step(self, proposed: int) -> bool:
         """The epoch may rise by one, a minute after the latest untrusted step, or up to 15 while the clock joins."""

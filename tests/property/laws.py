@@ -163,7 +163,7 @@ def refusals_change_nothing(make: Make, rng: Random) -> None:
         refused: tuple[Timestamp, type[ClockError]] = rng.choice(
             [
                 (stamp(NOW_US + LIMIT_US + 1, 0, node=2), DriftError),
-                (stamp(NOW_US, 0, node=2, epoch=16), EpochError),
+                (stamp(NOW_US, 0, node=2, epoch=2), EpochError),
                 (stamp(NOW_US + 50, 77, node=1), NodeCollision),
             ]
         )

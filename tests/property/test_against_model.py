@@ -77,6 +77,10 @@ class ClockAgainstModel(RuleBasedStateMachine):
     def now(self) -> None:
         self.both(lambda clock: clock.now())
 
+    @rule()
+    def now_on_the_side(self) -> None:
+        self.both(lambda clock: clock._now_on_the_side())
+
     @rule(n=st.sampled_from([0, 1, 2, 3, 4097]))
     def now_many(self, n: int) -> None:
         self.both(lambda clock: clock.now_many(n))

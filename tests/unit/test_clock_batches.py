@@ -117,7 +117,7 @@ def test_an_endless_iterable_is_refused(manual_clock: Clock) -> None:
     [
         stamp(NOW_US + 500_001, 0, node=2),
         stamp(HORIZON_US + 1, 0, node=2),
-        stamp(NOW_US, 0, node=2, epoch=16),
+        stamp(NOW_US, 0, node=2, epoch=2),
         stamp(NOW_US + 100, 0, node=1),
     ],
 )
@@ -178,8 +178,6 @@ def test_an_iterable_may_use_the_clock(manual_clock: Clock) -> None:
 def test_one_step_of_epoch_for_the_whole_batch(manual_clock: Clock, manual_source: ManualSource) -> None:
     """A batch counts as one message: the epoch may rise by one, even if several of its timestamps have the new epoch."""
     manual_clock.now()
-    manual_source.advance(60_000_000)  # the minute in which a new clock may join
-    manual_source.set(NOW_US)
     up, two_up = stamp(NOW_US, 3, node=2, epoch=1), stamp(NOW_US, 3, node=2, epoch=2)
     with pytest.raises(ClockError):
         manual_clock.update_many([up, two_up])

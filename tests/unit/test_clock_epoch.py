@@ -16,8 +16,8 @@ MINUTE_US = 60_000_000
 
 @pytest.fixture
 def clock(manual_source: ManualSource) -> Clock:
-    """A clock that knows its epoch and has issued a timestamp, so that all limits for epochs apply."""
-    clock = Clock(node=1, source=manual_source, last=stamp(0))
+    """A clock that has issued a timestamp, so that the limits for epochs apply."""
+    clock = Clock(node=1, source=manual_source)
     clock.now()
     return clock
 
@@ -194,7 +194,7 @@ def test_a_clock_is_new_until_its_first_timestamp(begin: str, manual_source: Man
     }
     started.get(begin, lambda: None)()
     with pytest.raises(EpochError):
-        clock.update(stamp(NOW_US, 5, node=2, epoch=16))
+        clock.update(stamp(NOW_US, 5, node=2, epoch=2))
 
 
 def test_a_given_epoch_ends_the_exception(manual_source: ManualSource) -> None:

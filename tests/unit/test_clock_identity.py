@@ -150,7 +150,7 @@ def test_at_most_sixteen_refused_nodes_are_kept(manual_clock: Clock) -> None:
 def test_only_drift_adds_a_refused_node(manual_clock: Clock) -> None:
     """Other refusals, and timestamps that a policy lets pass, do not."""
     manual_clock.now()
-    for remote in (stamp(NOW_US, node=5, epoch=16), stamp(NOW_US, 7, node=1)):
+    for remote in (stamp(NOW_US, node=5, epoch=9), stamp(NOW_US, 7, node=1)):
         with pytest.raises(Exception, match="timestamp|received"):
             manual_clock.update(remote)
     for policy in ("ignore", "clamp", "adopt"):

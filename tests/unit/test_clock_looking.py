@@ -94,7 +94,7 @@ def test_looking_issues_nothing(manual_clock: Clock) -> None:
 COUNTED = {
     "carries": lambda c: c.now_many(MAX_LOGICAL + 2),
     "refused_drift": lambda c: c.update(stamp(NOW_US + 10**12, node=2)),
-    "refused_epoch": lambda c: c.update(stamp(NOW_US, node=2, epoch=16)),
+    "refused_epoch": lambda c: c.update(stamp(NOW_US, node=2, epoch=9)),
     "refused_collision": lambda c: c.update(stamp(NOW_US, 9, node=1)),
     "adopted_beyond_limit": lambda c: c.update(stamp(NOW_US + 10**12, node=2), on_drift="adopt"),
     "ignored": lambda c: c.update(stamp(NOW_US + 10**12, node=2), on_drift="ignore"),

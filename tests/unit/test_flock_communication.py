@@ -117,7 +117,7 @@ def test_refused_headers() -> None:
 
 def test_refused_timestamps() -> None:
     """If the clock refuses the timestamp of a header, its error is raised and the clock is unchanged."""
-    with Flock(name="one", key=OLD) as one, Flock(name="two", key=OLD, last=Timestamp(0)) as two:
+    with Flock(name="one", key=OLD) as one, Flock(name="two", key=OLD) as two:
         two.clock.now()
         one.clock.advance_epoch("drill", force=True)
         one.clock.advance_epoch("drill", force=True)

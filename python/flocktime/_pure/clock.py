@@ -62,8 +62,8 @@ ON_DRIFT = ("reject", "adopt", "ignore", "clamp")
 ON_COLLISION = ("reject", "adopt")
 #: The shortest time between two untrusted steps of the epoch.
 EPOCH_PAUSE_NS = 60_000_000_000
-#: For so long after its start, a clock without a known epoch may take several steps at once, up to this epoch. It is
-#: the highest epoch that a UUID can hold.
+#: For so long after its start, a clock that has issued timestamps only on the side may take several steps at once, up
+#: to this epoch. It is the highest epoch that a UUID can hold.
 JOINING_NS = 60_000_000_000
 MAX_JOINED_EPOCH = 15
 #: A clock catches up over as many epochs as it can step through in a day. It does not follow a peer that is further
@@ -137,6 +137,7 @@ class Clock(ClockMethods):
         "_node",
         "_policies",
         "_refused_nodes",
+        "_side_state",
         "_source",
         "_state",
         "_stats",
@@ -174,7 +175,9 @@ class Clock(ClockMethods):
         self._lock = threading.RLock()
         self._generation = forks.generation
         self._next_step_ns: int | None = None  # monotonic time from which the next untrusted step is allowed
-        self._joins_until_ns = self._source.monotonic_ns() + JOINING_NS if last is None else None
+        self._joins_until_ns = self._source.monotonic_ns() + JOINING_NS
+        # The clock may join only while this is its state. ``None``: it never may again.
+        self._side_state = State(0, 0, 0) if last is None else None
         self._refused_nodes: dict[int, int] = {}  # node: monotonic time of its latest refusal for drift, in that order
         self._stats: dict[str, Any] = dict.fromkeys(ClockStats.__annotations__, 0)
         self._stats["last_reset"] = self._stats["last_advance"] = None
@@ -247,6 +250,26 @@ class Clock(ClockMethods):
         with self._lock:
             return self._issue(_unchanged, physical)
 
+    def _now_on_the_side(self) -> Timestamp:
+        """``now`` for the timestamps that the library issues by itself, such as those of log records.
+
+        Unlike ``now``, it leaves a clock that has just started free to join the epoch of running services.
+        """
+        physical = self._read_physical()
+        with self._lock:
+            if self._side_state is None:
+                return self._issue(_unchanged, physical)
+            is_joining = False
+
+            def observed(state: State) -> State:
+                nonlocal is_joining
+                is_joining = self._is_joining(state)
+                return state
+
+            issued = self._issue(observed, physical)
+            self._side_state = State(0, issued.physical_us, issued.logical) if is_joining else None
+            return issued
+
     def now_many(self, n: int) -> list[Timestamp]:
         """Issue ``n`` consecutive timestamps in one step, 0 to 65,536. No other thread's timestamp lies between them.
 
@@ -276,7 +299,7 @@ class Clock(ClockMethods):
             ts: the timestamp that came with the message.
             on_drift: replaces the clock's drift policy for this call.
             trusted: merge the timestamp whatever its epoch. By default the epoch may rise by one, and once a minute.
-                A clock that has just started may join a higher epoch (see "Epochs" in ``docs/clock.md``).
+                A new clock may join a higher epoch (see "Epochs" in ``docs/clock.md``).
 
         Returns:
             A timestamp greater than ``ts`` and than all that this clock has issued or merged. It may be smaller than
@@ -364,13 +387,16 @@ class Clock(ClockMethods):
         is_fresh = self._loaded is None and state == (0, 0, 0)
         if trusted or is_fresh:
             return EpochGate(state.epoch, None, 0.0)
-        now_ns = self._source.monotonic_ns()
-        if state.epoch == 0 and self._joins_until_ns is not None and now_ns < self._joins_until_ns:
+        if self._is_joining(state):
             return EpochGate(0, MAX_JOINED_EPOCH, 0.0)
         wait_ns = 0
         if self._next_step_ns is not None:
-            wait_ns = max(0, self._next_step_ns - now_ns)
+            wait_ns = max(0, self._next_step_ns - self._source.monotonic_ns())
         return EpochGate(state.epoch, 0 if wait_ns else 1, wait_ns / 1e9)
+
+    def _is_joining(self, state: State) -> bool:
+        """Whether the clock is in its first minute, and only ``_now_on_the_side`` has changed its state."""
+        return state == self._side_state and self._source.monotonic_ns() < self._joins_until_ns
 
     def _catch_up(self, refused: Timestamp) -> None:
         """Take one step towards the epoch of a timestamp that was refused as several epochs ahead, if a step is allowed.
@@ -483,7 +509,7 @@ class Clock(ClockMethods):
         physical = self._to_physical(wall_ns)
         with self._lock:
             self._node = _new_node()
-            self._loaded = None  # the state may equal it by chance
+            self._loaded = self._side_state = None  # the state may equal them by chance
             self._stats["resets"] += 1
             self._stats["last_reset"] = reason
             self._refused_nodes.clear()

@@ -148,7 +148,7 @@ def inject(
         raise TypeError(f"reply_to must be a Received, as extract returns it, not {type(reply_to).__name__}")
     add = replace_headers(headers)
     try:
-        timestamp = clock.now()
+        timestamp = clock._now_on_the_side()
     except LeaseExpired:
         # The answer to a message that was handled must go out, and the latest timestamp is after all that led to it.
         if reply_to is None or clock.last is None:
@@ -227,11 +227,12 @@ def _extract(clock: Clock, flock: Flock | None, headers: Any) -> Received:
             accepted, refusal = _accept(clock, flock, values[FLOCK_HEADER])
         sent = _parse(values[HEADER]) if accepted is None else _sent(values[HEADER], accepted[0])
     except InvalidTimestamp as error:
-        return Received(clock.now(), None, "malformed", error.with_traceback(None))
+        return Received(clock._now_on_the_side(), None, "malformed", error.with_traceback(None))
     if sent is None:
         if refusal is None:
-            return Received(clock.now(), None, "absent")
-        return Received(clock.now(), None, "malformed" if refusal.reason == "malformed" else "refused", refusal)
+            return Received(clock._now_on_the_side(), None, "absent")
+        outcome: Outcome = "malformed" if refusal.reason == "malformed" else "refused"
+        return Received(clock._now_on_the_side(), None, outcome, refusal)
     remote, trusted, flock_header = accepted or (sent, False, None)
     accepted_by = None if accepted is None else flock
     try:
@@ -241,7 +242,9 @@ def _extract(clock: Clock, flock: Flock | None, headers: Any) -> Received:
             with suppress(ClockError):  # the next message tries again
                 clock._catch_up(remote)
         # The traceback would keep the request in memory.
-        return Received(clock.now(), sent, "refused", error.with_traceback(None), flock_header, accepted_by)
+        return Received(
+            clock._now_on_the_side(), sent, "refused", error.with_traceback(None), flock_header, accepted_by
+        )
     # The drift policies "ignore" and "clamp" may return a smaller timestamp.
     return Received(timestamp, sent, "adopted" if timestamp > remote else "refused", refusal, flock_header, accepted_by)
 

@@ -396,7 +396,7 @@ class _Writer:
 def _now(handler: logging.Handler, clock: Clock, record: logging.LogRecord) -> Timestamp | None:
     """A timestamp for a record. If the clock fails, its error is reported, and the record has none."""
     try:
-        return clock.now()
+        return clock._now_on_the_side()
     except Exception:
         handler.handleError(record)
         return None

@@ -130,4 +130,4 @@ class TimestampSpanProcessor(SpanProcessor):
     def on_start(self, span: Span, parent_context: Context | None = None) -> None:  # noqa: ARG002
         """Timestamp the start of a span."""
         with _logged(self._clock) as clock:
-            span.set_attribute(HEADER, str(clock.now()))
+            span.set_attribute(HEADER, str(clock._now_on_the_side()))

@@ -120,6 +120,11 @@ impl PyClock {
         self.issued(py, self.clock.now())
     }
 
+    #[doc = doc!(Clock._now_on_the_side)]
+    fn _now_on_the_side<'py>(&self, py: Python<'py>) -> Stamp<'py> {
+        self.issued(py, self.clock.now_on_the_side())
+    }
+
     #[doc = doc!(Clock.now_many)]
     fn now_many<'py>(&self, py: Python<'py>, n: &Bound<'py, PyAny>) -> PyResult<Bound<'py, PyList>> {
         let run = self.clock.now_many(count(n)?).map_err(|error| self.refused(py, error))?;

@@ -33,7 +33,7 @@ impl FlockClock for AttachedClock {
     }
 
     fn timestamp(&self) -> Option<Timestamp> {
-        never_waiting(|| self.0.now()).ok()
+        never_waiting(|| self.0.now_on_the_side()).ok()
     }
 
     fn merge(&self, remote: Timestamp, trusted: bool) {

@@ -7,7 +7,7 @@
 use crate::sync::{AtomicU64, Ordering, advance};
 
 const PAUSE_US: u64 = 60_000_000;
-/// For so long after its start, a clock without a known epoch may take several steps at once.
+/// For so long after its start, a clock that has issued timestamps only on the side may take several steps at once.
 pub(crate) const JOINING_NS: u64 = 60_000_000_000;
 /// The highest epoch that a clock joins in this way. It is the highest epoch that a UUID can hold.
 pub(crate) const MAX_JOINED_EPOCH: u16 = 15;

@@ -58,7 +58,7 @@ impl Default for Policies {
 pub enum EpochGate {
     /// Any distance: the caller trusts the timestamp, or this clock has not issued anything yet.
     Open,
-    /// From epoch 0 up to epoch 15: this clock has just started, and was not told its epoch.
+    /// From epoch 0 up to epoch 15: this clock has just started, and has issued timestamps only on the side.
     Joining,
     /// One step above `from`.
     Step {

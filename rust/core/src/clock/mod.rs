@@ -1,6 +1,7 @@
 //! [`Clock`]: the rules of [`crate::merge`] applied to one 128-bit state by compare-and-swap, with a source of physical time.
 
 mod identity;
+mod joining;
 mod receive;
 mod state;
 
@@ -8,7 +9,6 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32};
 
 use crate::counters::{Counters, Stats, count};
-use crate::epoch_gate::JOINING_NS;
 use crate::jumps::JumpWatch;
 use crate::layout::{HORIZON, LOGICAL_BITS, LOGICAL_SHIFT, MAX_BATCH, UNIT};
 use crate::merge::{self, Policies};
@@ -18,6 +18,7 @@ use crate::sync::Ordering;
 use crate::time_source::TimeSource;
 use crate::{ClockError, Timestamp, fork};
 use identity::LockedReasons;
+use joining::JoiningWindow;
 use state::ClockState;
 
 /// The options of a clock. [`Config::new`] gives the defaults.
@@ -69,8 +70,7 @@ pub struct Clock<S> {
     loaded: Option<Timestamp>,
     /// After a reset, a state that equals `loaded` is a coincidence.
     was_reset: AtomicBool,
-    /// The monotonic time until which the clock may join a higher epoch; zero if it has started with a timestamp or an epoch.
-    joins_until_ns: u64,
+    joining: JoiningWindow,
     counters: Counters,
     /// Boxed because it is large, and no call that succeeds needs it.
     refused_nodes: Box<RefusedNodes>,
@@ -97,10 +97,8 @@ impl<S: TimeSource> Clock<S> {
     }
 
     fn with_state(state: ClockState, source: S, config: Config) -> Self {
-        // A shared state that is in use belongs to a host that may have run for days, so a new process does not make it join.
-        let is_new = config.last.is_none() && state.load().without_node() == 0;
         Self {
-            joins_until_ns: if is_new { source.monotonic_ns().saturating_add(JOINING_NS) } else { 0 },
+            joining: JoiningWindow::new(config.last.is_none(), source.monotonic_ns()),
             state,
             generation: AtomicU32::new(fork::generation()),
             fixed_node: AtomicBool::new(config.node.is_some()),

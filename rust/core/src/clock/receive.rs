@@ -139,11 +139,10 @@ impl<S: TimeSource> Clock<S> {
         if self.may_leap(state, trusted) {
             return EpochGate::Open;
         }
-        let now_ns = self.source.monotonic_ns();
-        if state.epoch() == 0 && now_ns < self.joins_until_ns {
+        if self.is_joining(state) {
             return EpochGate::Joining;
         }
-        let wait_us = self.state.steps().wait_us(state.epoch().wrapping_add(1), now_ns);
+        let wait_us = self.state.steps().wait_us(state.epoch().wrapping_add(1), self.source.monotonic_ns());
         EpochGate::Step { from: state.epoch(), wait_us }
     }
 

@@ -107,7 +107,7 @@ fn only_a_step_starts_the_minute() {
         Err(ClockError::Epoch { why, .. }) => why,
         other => panic!("{other:?}"),
     };
-    assert_eq!(why(clock.update(remote(1_000_000, 16), None, false)), EpochRefusal::Jump);
+    assert_eq!(why(clock.update(remote(1_000_000, 2), None, false)), EpochRefusal::Jump);
     assert!(clock.update(remote(9_000_000, 1), None, false).is_err(), "too far ahead: no adoption, nothing spent");
     clock.update(remote(1_000_000, 1), None, false).unwrap();
     source.advance(59_999_999).unwrap();
