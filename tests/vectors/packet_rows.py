@@ -72,6 +72,13 @@ class Packet:
 
 EXAMPLE = Packet()
 UNSIGNED = replace(EXAMPLE, key_id=0)
+HAS_STEP = 8
+
+
+def _step(by_ns: int) -> bytes:
+    """The field of a step that is due 30 s after the example."""
+    return struct.pack(">qq", EXAMPLE.tx_l_ns + 30 * 10**9, by_ns)
+
 
 GOOD: Mapping[str, Packet] = {
     "the example of the document": replace(EXAMPLE, minor=1),
@@ -100,7 +107,12 @@ GOOD: Mapping[str, Packet] = {
     "no echo": replace(EXAMPLE, echo=NO_ECHO),
     "an anchor that was passed on three times": replace(EXAMPLE, flags=0x301),
     "flags that mean nothing yet": replace(EXAMPLE, flags=2**64 - 2),
-    "a higher minor version": replace(EXAMPLE, minor=2),
+    "minor version 2": replace(EXAMPLE, minor=2),
+    "an old flock that was moved back twice": replace(EXAMPLE, minor=2, flags=1 | 3600 << 16 | 2 << 32),
+    "two hops from a member of minor version 1": replace(EXAMPLE, minor=2, flags=1 | 2 << 1),
+    "a proposed step forward": replace(EXAMPLE, minor=2, flags=1 | HAS_STEP, appended=_step(120 * 10**9)),
+    "an ordered step back, agreed": replace(EXAMPLE, minor=2, flags=0x31 | HAS_STEP, appended=_step(-(10**13))),
+    "a higher minor version": replace(EXAMPLE, minor=3),
     "minor version 0 with an error or a small offset": replace(EXAMPLE, os_offset_ns=MINUTE_NS),
     "minor version 0 without a known error": replace(EXAMPLE, os_offset_ns=60 * MINUTE_NS),
     "minor version 0 with a large offset": replace(EXAMPLE, os_offset_ns=MINUTE_NS + 1),
@@ -148,6 +160,7 @@ def _refused() -> dict[str, RefusedBytes]:
         "three bytes": (good[:3], "length", None),
         "one byte less": (good[:-1], "length", None),
         "one byte more": (good + b"\x00", "length", None),
+        "a step without its field": (replace(EXAMPLE, minor=2, flags=HAS_STEP).bytes(), "malformed", "step"),
         "257 bytes": (replace(EXAMPLE, minor=1, appended=bytes(89)).bytes(), "length", None),
         "a higher minor version, one byte less": (replace(EXAMPLE, minor=1).bytes()[1:], "magic", None),
         "another magic": (replace(EXAMPLE, magic=b"fT").bytes(), "magic", None),
@@ -201,6 +214,7 @@ def _keys(ids: list[int]) -> str:
 
 
 def _accepted(name: str, packet: Packet) -> Row:
+    has_step = packet.minor >= 2 and packet.flags & HAS_STEP
     return {
         "name": name,
         "keys": _keys(list(SECRETS) if packet.key_id else []),
@@ -224,6 +238,7 @@ def _accepted(name: str, packet: Packet) -> Row:
         **({} if packet.anchor == NO_ANCHOR else _pair("anchor", "offset_ns", "error_ns", packet.anchor)),
         **({} if packet.echo == NO_ECHO else _pair("echo", "nonce", "received_ns", packet.echo)),
         "flags": str(packet.flags),
+        **(_pair("step", "at_ns", "by_ns", struct.unpack(">qq", packet.appended)) if has_step else {}),
         "stamp": f"{packet.stamp:032x}",
     }
 

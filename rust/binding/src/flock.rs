@@ -55,10 +55,16 @@ pub(crate) struct PyFlockMember {
 /// A serial number, the new state, and the wrong peers: name, node id, and offsets in microseconds.
 type Change = (u64, &'static str, Vec<(String, u64, Option<f64>, Option<f64>)>);
 
+#[derive(IntoPyObject)]
+enum Order {
+    Step((i64, i64)),
+    Refused(&'static str),
+}
+
 #[pymethods]
 impl PyFlockMember {
     #[new]
-    #[pyo3(signature = (*, listen, keys, origin, steer, max_drift_us, refuse, anchor, fanout, round_s, resolve_s, source, page = None))]
+    #[pyo3(signature = (*, listen, keys, origin, steer, max_drift_us, refuse, anchor, auto_step, min_drift_us, fanout, round_s, resolve_s, source, page = None))]
     #[allow(clippy::too_many_arguments, reason = "keyword arguments")]
     fn new(
         py: Python<'_>,
@@ -69,6 +75,8 @@ impl PyFlockMember {
         max_drift_us: u64,
         refuse: bool,
         anchor: Option<i64>,
+        auto_step: bool,
+        min_drift_us: u64,
         fanout: usize,
         round_s: f64,
         resolve_s: f64,
@@ -83,6 +91,8 @@ impl PyFlockMember {
             steer,
             refuse_until_ready: refuse,
             anchor: anchor_policy(anchor),
+            auto_step,
+            min_drift_ns: min_drift_us as f64 * 1e3,
             tuning,
             ..Settings::new(0, flocktime_os::random::fresh_u64(), origin)
         };
@@ -168,6 +178,16 @@ impl PyFlockMember {
         Ok(transit.map(|transit| (transit.ns / 1e3, transit.error_ns / 1e3)))
     }
 
+    /// Orders the joint step to the reference, unless this is a ``dry_run``. Returns its instant and its size in nanoseconds, or the name
+    /// of the reason why there is no such step.
+    fn order_step(&self, py: Python<'_>, dry_run: bool) -> PyResult<Order> {
+        match self.member.order_step(dry_run) {
+            Ok(step) => Ok(Order::Step((step.at_ns, step.by_ns))),
+            Err(MemberError::Order(refusal)) => Ok(Order::Refused(refusal.name())),
+            Err(error) => Err(member_error(py, error)),
+        }
+    }
+
     /// The changes after ``serial``, oldest first. Waits for one, up to ``timeout`` seconds.
     fn wait(&self, py: Python<'_>, serial: u64, timeout: f64) -> Vec<Change> {
         let timeout = Duration::try_from_secs_f64(timeout.clamp(0.0, 86_400.0)).unwrap_or_default();
@@ -232,6 +252,7 @@ fn member_error(py: Python<'_>, error: MemberError) -> PyErr {
         MemberError::Setting(text) => PyValueError::new_err(text),
         MemberError::System(text) => error!(py, "FlockError", (text,)),
         MemberError::Unavailable(status) => error!(py, "FlockError", (status.to_string(),)),
+        MemberError::Order(refusal) => error!(py, "FlockError", (refusal.name(),)),
         MemberError::ReceiverName(length) => error!(py, "_header", ("receiver_name", length)),
         MemberError::Header(HeaderRefusal::Refused(refusal)) => error!(py, "_header", (refusal.counter(),)),
         MemberError::Header(HeaderRefusal::Replayed) => error!(py, "_header", ("replayed",)),

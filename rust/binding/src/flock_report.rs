@@ -1,7 +1,8 @@
 //! Reports of members as dictionaries of plain numbers and strings.
 
-use flocktime_flock::correction::State;
-use flocktime_flock::{PeerReport, RefusedSender, Report};
+use flocktime_flock::correction::{Reference, State};
+use flocktime_flock::packet::Announcement;
+use flocktime_flock::{Hold, PeerReport, RefusedSender, Report};
 use flocktime_os::flock::{MemberReport, NameReport, Status};
 use pyo3::prelude::*;
 use pyo3::types::{IntoPyDict, PyDict};
@@ -24,9 +25,33 @@ fn report_dict<'py>(py: Python<'py>, report: &Report) -> PyResult<Bound<'py, PyD
     set_fields!(values, report, [raw_ns, time_ns, offset_ns, error_ns, os_offset_ns, gate_ns]);
     set_fields!(values, report, [rate, rate_settled, slew, utc_slew, suspects_itself, shared_origins]);
     values.set_item("utc", report.utc.map(|utc| (utc.ns, utc.error_ns)))?;
+    values.set_item("reference_us", us(report.reference.map(|reference| reference.distance_ns)))?;
+    values
+        .set_item("reference", report.reference.map(|reference| reference_dict(py, &reference, report)).transpose()?)?;
+    values.set_item("step", report.announcement.map(|announcement| step_dict(py, announcement)).transpose()?)?;
     values.set_item("peers", each(&report.peers, |peer| peer_dict(py, peer))?)?;
     values.set_item("counters", report.counters.named().into_py_dict(py)?)?;
     values.set_item("refused", each(&report.refused, |sender| refused_dict(py, sender, report.round))?)?;
+    Ok(values)
+}
+
+fn reference_dict<'py>(py: Python<'py>, reference: &Reference, report: &Report) -> PyResult<Bound<'py, PyDict>> {
+    let values = PyDict::new(py);
+    values.set_item("anchors", reference.anchors.name())?;
+    values.set_item("os_median_us", reference.os.median_ns / 1e3)?;
+    values.set_item("hold", report.hold.map(Hold::name))?;
+    set_fields!(values, reference.os, [clocks, agreeing]);
+    set_fields!(values, reference, [confirming]);
+    set_fields!(values, report, [older_members, rounds_until_step]);
+    Ok(values)
+}
+
+fn step_dict(py: Python<'_>, Announcement { step, is_agreed }: Announcement) -> PyResult<Bound<'_, PyDict>> {
+    let values = PyDict::new(py);
+    values.set_item("at_us", step.at_ns / 1000)?;
+    values.set_item("by_us", step.by_ns / 1000)?;
+    values.set_item("is_ordered", step.is_ordered)?;
+    values.set_item("is_agreed", is_agreed)?;
     Ok(values)
 }
 

@@ -18,6 +18,8 @@ pub struct Guidance {
     pub in_force: bool,
     /// The drift limit for received timestamps, inclusive, microseconds. It applies if it is below that of the clock.
     pub limit_us: Option<u64>,
+    /// The limit applies if it is *above* that of the clock instead, because the flock is making a step.
+    pub raises_limit: bool,
     /// Whether the source fails with [`SourceFailed::NotReady`] while the discipline is not in force.
     pub refuse: bool,
     /// The error bound of the discipline against UTC at its beginning, nanoseconds. `None` if no error bound is known.
@@ -31,6 +33,8 @@ const REFUSE: u64 = 2;
 const HOLDOVER: u64 = 8;
 /// Stands for `None`. As a limit it would be half a million years.
 const NONE: u64 = u64::MAX;
+/// In the word of the limit. Readers that do not know this bit see a huge limit, and keep their own.
+const RAISES_LIMIT: u64 = 1 << 63;
 
 impl Guidance {
     /// The length of [`Guidance::to_words`].
@@ -41,16 +45,26 @@ impl Guidance {
         let [h0, l0, y, s, u, slew] = self.discipline.to_words();
         let named = [(self.in_force, IN_FORCE), (self.refuse, REFUSE), (self.holdover, HOLDOVER)];
         let flags = named.iter().map(|&(set, flag)| u64::from(set) * flag).sum();
-        [h0, l0, y, s, u, slew, flags, self.limit_us.unwrap_or(NONE), self.error_ns.unwrap_or(NONE)]
+        [h0, l0, y, s, u, slew, flags, self.limit_word(), self.error_ns.unwrap_or(NONE)]
+    }
+
+    /// The drift limit and its direction in one word, which can be replaced atomically.
+    pub fn limit_word(&self) -> u64 {
+        match self.limit_us {
+            Some(limit_us) if self.raises_limit => limit_us | RAISES_LIMIT,
+            Some(limit_us) => limit_us,
+            None => NONE,
+        }
     }
 
     /// The guidance of these words. It ignores flags that it does not know.
-    pub fn from_words(&[h0, l0, y, s, u, slew, flags, limit_us, error_ns]: &[u64; Self::WORDS]) -> Self {
+    pub fn from_words(&[h0, l0, y, s, u, slew, flags, limit, error_ns]: &[u64; Self::WORDS]) -> Self {
         let given = |word: u64| Some(word).filter(|&word| word != NONE);
         Self {
             discipline: Discipline::from_words([h0, l0, y, s, u, slew]),
             in_force: flags & IN_FORCE != 0,
-            limit_us: given(limit_us),
+            limit_us: given(limit).map(|word| word & !RAISES_LIMIT),
+            raises_limit: given(limit).is_some_and(|word| word & RAISES_LIMIT != 0),
             refuse: flags & REFUSE != 0,
             error_ns: given(error_ns),
             holdover: flags & HOLDOVER != 0,
@@ -60,11 +74,12 @@ impl Guidance {
     /// The error bound against UTC at this H. It grows with the age of the line: by the slews, and by the possible drift of an
     /// oscillator. `None` if no error bound is known, or if H went back to before the line begins.
     ///
-    /// A line that was not renewed while its slews lasted, which is two rounds, counts as holdover too.
+    /// A line that was not renewed while its phase slew lasted, which is two rounds, counts as holdover too.
     pub fn bound_at(&self, h_ns: u64) -> Option<ErrorBound> {
         let Discipline { h0_ns, s, u, slew_ns, .. } = self.discipline;
         let age_ns = h_ns.checked_sub(h0_ns)?;
-        let slewed = (age_ns.min(slew_ns) as f64 * (s.abs() + u.abs())).ceil() as u64;
+        let sharing_ns = age_ns.min(self.discipline.shared_slew_ns());
+        let slewed = (age_ns.min(slew_ns) as f64 * s.abs() + sharing_ns as f64 * u.abs()).ceil() as u64;
         let error_ns = grown(self.error_ns?.saturating_add(slewed), age_ns, DRIFT_PPB);
         Some(ErrorBound { error_ns, holdover: self.holdover || age_ns > slew_ns, source: BoundSource::Flock })
     }
@@ -98,7 +113,7 @@ impl Steering {
     pub fn publish(&self, guidance: &Guidance) -> bool {
         let written = self.guidance.try_write(guidance.to_words());
         if written {
-            self.limit_us.store(guidance.limit_us.unwrap_or(NONE), Ordering::Relaxed);
+            self.limit_us.store(guidance.limit_word(), Ordering::Relaxed);
         }
         written
     }
@@ -124,7 +139,7 @@ pub trait GuidanceSource: Send + Sync {
     /// [`SourceFailed::NotReady`] where none is in force and clocks were told to refuse until then.
     fn guidance(&self, base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed>;
 
-    /// The drift limit of the guidance in force, microseconds; `u64::MAX` for none.
+    /// The drift limit of the guidance in force, as [`Guidance::limit_word`] returns it; `u64::MAX` for none.
     fn limit_us(&self) -> u64;
 
     /// The raw counter that the guidance refers to.
@@ -223,7 +238,9 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> TimeSource for SteeredSource<S, 
 
     #[inline]
     fn max_drift_us(&self, configured: Option<u64>) -> Option<u64> {
-        self.base.max_drift_us(configured).map(|configured| configured.min(self.steering.limit_us()))
+        let (configured, word) = (self.base.max_drift_us(configured)?, self.steering.limit_us());
+        let is_raised = (RAISES_LIMIT..NONE).contains(&word);
+        Some(if is_raised { configured.max(word & !RAISES_LIMIT) } else { configured.min(word) })
     }
 
     fn rereadable(&self) -> bool {

@@ -6,12 +6,14 @@ use flocktime_core::{Discipline, Guidance};
 use crate::host::OsTime;
 use crate::peers::{SUSPECT, SUSPICION_STEP, Voter, next_suspicion};
 use crate::settings::Settings;
-use crate::utc::Utc;
 
 /// If no flock was synchronised before this member, the configured drift limit stays in force for so many more rounds, while the
 /// others arrive.
 const SETTLING_ROUNDS: u32 = 16;
-const MIN_LIMIT_NS: f64 = 5e6;
+/// A phase slew ends by itself after so many rounds, if no round renews it.
+pub(crate) const SLEW_ROUNDS: u64 = 2;
+/// The tolerance of synchronised members is at least this, nanoseconds.
+const MIN_TOLERANCE_NS: f64 = 5e6;
 /// The estimated error of a clock that has not been compared, nanoseconds: an hour.
 const UNKNOWN_ERROR_NS: u64 = 3_600_000_000_000;
 
@@ -36,11 +38,12 @@ pub(crate) struct ControlLoop {
     found_flock: Option<bool>,
     /// Whether this member's OS clock lies within the drift limit of a majority.
     os_agrees: bool,
-    /// Rises in rounds in which L or the OS clock is far from the flock.
+    /// Rises in rounds in which L is far from the flock, or the OS clock is far from both the flock and most OS clocks.
     suspicion: u32,
     /// H and the OS clock in the previous round of a member that only monitors.
     os_before: Option<(u64, i64)>,
     steer: bool,
+    min_drift_ns: f64,
     tuning: Tuning,
 }
 
@@ -52,12 +55,30 @@ pub(crate) struct Decision {
     pub(crate) moved_ns: f64,
 }
 
+/// What following the reference adds to the correction of a round.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Steer {
+    /// The slew towards the reference: `u`.
+    pub(crate) slew: f64,
+    /// How far the flock is behind the reference that it follows, nanoseconds.
+    pub(crate) late_ns: f64,
+    /// The size of a joint step that is under way, nanoseconds. Timestamps from before and after it are both valid.
+    pub(crate) step_ns: Option<i64>,
+}
+
 impl ControlLoop {
     /// The disciplined clock begins at the OS clock.
     pub(crate) fn new(now_ns: u64, os: OsTime, settings: &Settings) -> Self {
         let discipline = Discipline { h0_ns: now_ns, l0_ns: os.wall_ns, ..Discipline::default() };
         let guidance = Guidance { discipline, refuse: settings.refuse_until_ready, ..Guidance::default() };
-        Self { discipline, guidance, steer: settings.steer, tuning: settings.tuning, ..Self::default() }
+        Self {
+            discipline,
+            guidance,
+            steer: settings.steer,
+            min_drift_ns: settings.min_drift_ns,
+            tuning: settings.tuning,
+            ..Self::default()
+        }
     }
 
     pub(crate) fn state(&self) -> State {
@@ -112,8 +133,28 @@ impl ControlLoop {
         self.guidance.error_ns = None;
     }
 
-    /// Compares this member's clock with the votes. `heard` is the number of peers heard lately.
-    pub(crate) fn decide(&mut self, voters: &[Voter], heard: usize, mut now: Now, os: &OsTime) -> Decision {
+    /// Makes a joint step at this reading of the oscillator. A round has to follow, which calculates the error bound anew.
+    pub(crate) fn step_by(&mut self, by_ns: i64, now_ns: u64) {
+        let stepped = |line: Discipline| Discipline {
+            l0_ns: line.at(now_ns).saturating_add(by_ns),
+            ..line.rebased(now_ns, line.y, 0.0, 0.0, line.slew_ns)
+        };
+        let bound = self.guidance.bound_at(now_ns);
+        self.guidance.error_ns = bound.map(|bound| bound.error_ns.saturating_add(by_ns.unsigned_abs()));
+        self.discipline = stepped(self.discipline);
+        self.guidance.discipline = stepped(self.guidance.discipline);
+    }
+
+    /// Compares this member's clock with the votes. `heard` is the number of peers heard lately, and `os_median_ns` is the median of
+    /// the OS clocks minus the flock's time.
+    pub(crate) fn decide(
+        &mut self,
+        voters: &[Voter],
+        heard: usize,
+        mut now: Now,
+        os: &OsTime,
+        os_median_ns: f64,
+    ) -> Decision {
         let tuning = self.tuning;
         if !voters.is_empty() {
             // Fewer than a third may be faulty, also in the state that they claim.
@@ -131,12 +172,12 @@ impl ControlLoop {
         let mut step = step(&voters.iter().map(|voter| voter.vote).collect::<Vec<_>>(), &own, &tuning);
         let os_distance_ns = (own.os_offset_ns - step.median_ns).abs();
         self.os_agrees = step.majority && os_distance_ns <= tuning.max_drift_ns;
-        let limit_ns = self.drift_limit_ns(step.error_ns - step.offset_ns.abs());
+        let tolerance_ns = self.tolerance_ns(step.error_ns - step.offset_ns.abs());
         let before = self.state();
-        self.rule.advance(&step, heard, limit_ns, &tuning);
+        self.rule.advance(&step, heard, tolerance_ns, &tuning);
         let mut moved_ns = 0.0;
         if own.degraded && !self.rule.degraded() {
-            moved_ns = self.keep_shown_time(&mut now, &mut step, limit_ns);
+            moved_ns = self.keep_shown_time(&mut now, &mut step, tolerance_ns);
         }
         self.settled_rounds = match self.state() {
             State::Synchronised if before == State::Synchronised => self.settled_rounds.saturating_add(1),
@@ -144,8 +185,11 @@ impl ControlLoop {
             _ => 0,
         };
         if step.majority {
-            let far = step.median_ns.abs() > step.gate_ns.max(tuning.max_drift_ns / 2.0);
-            self.suspicion = next_suspicion(self.suspicion, far || os_distance_ns > tuning.max_drift_ns);
+            // Before the member has joined, its disciplined clock only repeats its OS clock.
+            let is_far = own.joined && step.median_ns.abs() > step.gate_ns.max(tuning.max_drift_ns / 2.0);
+            let from_others_ns = (os.offset_ns(now.l_ns) - step.median_ns - os_median_ns).abs();
+            let is_os_far = os_distance_ns.min(from_others_ns) > tuning.max_drift_ns;
+            self.suspicion = next_suspicion(self.suspicion, is_far || is_os_far);
         }
         Decision { step, now, moved_ns }
     }
@@ -154,10 +198,11 @@ impl ControlLoop {
     /// difference. Returns how far L was moved, nanoseconds. The votes were compared with L before, so the next round corrects it.
     ///
     /// If a quorum contradicts the shown time, L stays.
-    fn keep_shown_time(&mut self, now: &mut Now, step: &mut Step, limit_ns: f64) -> f64 {
+    fn keep_shown_time(&mut self, now: &mut Now, step: &mut Step, tolerance_ns: f64) -> f64 {
         let shown_ns = self.guidance.discipline.at(now.h_ns);
         let moved_ns = (i128::from(shown_ns) - i128::from(now.l_ns)) as f64;
-        if step.quorum && (step.median_ns - moved_ns).abs() > limit_ns / 2.0 {
+        let allowed_ns = if moved_ns > 0.0 { self.harmless_lead_ns(tolerance_ns) } else { tolerance_ns / 2.0 };
+        if step.quorum && (step.median_ns - moved_ns).abs() > allowed_ns {
             return 0.0;
         }
         self.discipline = self.guidance.discipline;
@@ -170,11 +215,18 @@ impl ControlLoop {
         moved_ns
     }
 
-    /// Corrects the disciplined clock, and decides what the clock of this process follows until the next round.
-    pub(crate) fn correct(&mut self, Decision { step, now, .. }: Decision, os: &OsTime, utc: &Utc) {
+    /// Corrects the disciplined clock, and decides what the clock of this process follows until the next round. `utc_span_ns`
+    /// is the range of UTC minus the disciplined clock, according to the anchors.
+    pub(crate) fn correct(
+        &mut self,
+        Decision { step, now, .. }: Decision,
+        os: &OsTime,
+        steer: Steer,
+        utc_span_ns: Option<(f64, f64)>,
+    ) {
         if self.steer {
             self.discipline =
-                self.discipline.rebased(now.h_ns, step.rate, step.slew, utc.slew, 2 * self.tuning.round_ns);
+                self.discipline.rebased(now.h_ns, step.rate, step.slew, steer.slew, SLEW_ROUNDS * self.tuning.round_ns);
             self.discipline.l0_ns = self.discipline.l0_ns.saturating_add(step.jump_ns as i64);
         } else {
             self.follow_os(os, now.h_ns);
@@ -183,13 +235,14 @@ impl ControlLoop {
         let in_force = self.rule.joined() && self.steer;
         // A degraded member shows the quorum's time, so the offset of its own clock is no part of the error.
         let own_error_ns = if degraded { step.offset_ns.abs() } else { 0.0 };
-        let limit_ns = self.drift_limit_ns(step.error_ns - own_error_ns);
-        let shown = if degraded { self.quorum_time(&step, now, limit_ns) } else { self.discipline };
-        let (error_ns, holdover) = self.error_bound(&shown, now, utc.span_ns).unzip();
+        let tolerance_ns = self.tolerance_ns(step.error_ns - own_error_ns);
+        let shown = if degraded { self.quorum_time(&step, now, tolerance_ns) } else { self.discipline };
+        let (error_ns, holdover) = self.error_bound(&shown, now, utc_span_ns).unzip();
         self.guidance = Guidance {
             discipline: shown,
             in_force,
-            limit_us: (in_force && self.is_settled()).then_some((limit_ns / 1e3) as u64),
+            limit_us: self.drift_limit_ns(tolerance_ns, steer).map(|limit_ns| (limit_ns / 1e3) as u64),
+            raises_limit: steer.step_ns.is_some(),
             error_ns,
             holdover: holdover.unwrap_or(false),
             refuse: self.guidance.refuse && self.steer,
@@ -208,9 +261,9 @@ impl ControlLoop {
         self.discipline = Discipline { h0_ns: now_ns, l0_ns: os.wall_ns, y: rate, ..Discipline::default() };
     }
 
-    /// What a degraded member shows: the median of the quorum. If that is a little behind the time shown so far, the shown time is
-    /// slewed, so that it does not go back.
-    fn quorum_time(&self, step: &Step, now: Now, limit_ns: f64) -> Discipline {
+    /// What a degraded member shows: the median of the quorum. If that is behind the time shown so far by so little that the others
+    /// accept this member's timestamps, the shown time is slewed, so that it does not go back.
+    fn quorum_time(&self, step: &Step, now: Now, tolerance_ns: f64) -> Discipline {
         let before = self.guidance.discipline;
         if !step.quorum {
             return before;
@@ -218,8 +271,13 @@ impl ControlLoop {
         let median_ns = now.l_ns.saturating_add(step.median_ns as i64);
         let shown_ns = before.at(now.h_ns);
         let ahead_ns = (i128::from(median_ns) - i128::from(shown_ns)) as f64;
-        if ahead_ns < 0.0 && ahead_ns >= -limit_ns / 2.0 {
-            let slew = (self.tuning.gain * ahead_ns / self.tuning.round_ns as f64).max(-self.tuning.slew_joined);
+        if ahead_ns < 0.0 && ahead_ns >= -self.harmless_lead_ns(tolerance_ns) {
+            let in_one_round = ahead_ns / self.tuning.round_ns as f64;
+            let slew = if ahead_ns >= -tolerance_ns / 2.0 {
+                (self.tuning.gain * in_one_round).max(-self.tuning.slew_joined)
+            } else {
+                in_one_round.max(-self.tuning.slew_joining)
+            };
             return Discipline { l0_ns: shown_ns, s: slew, ..self.discipline };
         }
         Discipline { l0_ns: median_ns, s: 0.0, ..self.discipline }
@@ -238,8 +296,23 @@ impl ControlLoop {
         (error_ns as f64 <= MAX_UTC_ERROR_NS).then_some((error_ns, true))
     }
 
-    /// The drift limit of members that are synchronised to within `error_ns`: ten times that, nanoseconds.
-    fn drift_limit_ns(&self, error_ns: f64) -> f64 {
-        (10.0 * error_ns).clamp(MIN_LIMIT_NS, self.tuning.max_drift_ns.max(MIN_LIMIT_NS))
+    /// How far apart members that are synchronised to within `error_ns` may be: ten times that, nanoseconds.
+    fn tolerance_ns(&self, error_ns: f64) -> f64 {
+        (10.0 * error_ns).clamp(MIN_TOLERANCE_NS, self.tuning.max_drift_ns.max(MIN_TOLERANCE_NS))
+    }
+
+    /// How far the shown time may be ahead of the others while they accept this member's timestamps, with a margin. Nanoseconds.
+    fn harmless_lead_ns(&self, tolerance_ns: f64) -> f64 {
+        tolerance_ns.max(self.min_drift_ns.min(self.tuning.max_drift_ns)) / 2.0
+    }
+
+    /// The drift limit for received timestamps, nanoseconds. `None`: the configured limit applies.
+    fn drift_limit_ns(&self, tolerance_ns: f64, steer: Steer) -> Option<f64> {
+        if let Some(step_ns) = steer.step_ns {
+            return Some(step_ns.unsigned_abs() as f64 + self.tuning.max_drift_ns);
+        }
+        // A flock that is late must not refuse right clocks outside it.
+        let outside_ns = self.min_drift_ns.max(2.0 * steer.late_ns).min(self.tuning.max_drift_ns);
+        (self.steer && self.rule.joined() && self.is_settled()).then_some(tolerance_ns.max(outside_ns))
     }
 }

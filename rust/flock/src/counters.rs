@@ -60,6 +60,8 @@ counters! {
     rounds_without_quorum,
     /// Jumps of the disciplined clock.
     jumps,
+    /// Those jumps that the whole flock made, to reach its reference.
+    joint_steps,
     /// Peers that were forgotten to make room for others.
     evicted,
 }

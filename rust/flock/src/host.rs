@@ -2,19 +2,29 @@
 
 use flocktime_core::Timestamp;
 
+use crate::control::Now;
+use crate::correction::HostClock;
+
 /// The OS clock at one instant.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct OsTime {
     /// Nanoseconds since 1970.
     pub wall_ns: i64,
     /// The error bound, nanoseconds, if the operating system reports that its clock is synchronised to UTC.
     pub error_ns: Option<u64>,
+    /// How long the machine has slept since it started, nanoseconds. The OS clock has counted that time, and the oscillator has not.
+    pub slept_ns: u64,
 }
 
 impl OsTime {
     /// The OS clock minus a disciplined clock at the same instant, nanoseconds.
     pub(crate) fn offset_ns(&self, disciplined_ns: i64) -> f64 {
         (i128::from(self.wall_ns) - i128::from(disciplined_ns)) as f64
+    }
+
+    /// This member's own OS clock, if the flock's time is `flock_ns` ahead of its disciplined clock.
+    pub(crate) fn host_clock(&self, now: Now, flock_ns: f64) -> HostClock {
+        HostClock { offset_ns: self.offset_ns(now.l_ns) - flock_ns, oscillator_ns: 0, error_ns: 0.0 }
     }
 }
 

@@ -43,11 +43,15 @@ impl Keyring {
     }
 
     /// Writes key id and tag into an encoded packet. Both are zero without keys.
-    pub fn seal<const N: usize>(&self, packet: &mut [u8; N]) {
-        const { assert!(N >= SIZE && N <= MAX_SIZE, "no packet has this length") };
+    ///
+    /// # Panics
+    ///
+    /// If no packet has this length.
+    pub fn seal(&self, packet: &mut [u8]) {
+        assert!((SIZE..=MAX_SIZE).contains(&packet.len()), "no packet has this length");
         let signing = self.keys.first();
         packet[KEY_ID_AT..KEY_ID_AT + 2].copy_from_slice(&signing.map_or(0, |&(id, _)| id).to_be_bytes());
-        let (body, tag) = packet.split_at_mut(N - TAG_SIZE);
+        let (body, tag) = packet.split_at_mut(packet.len() - TAG_SIZE);
         match signing {
             Some((_, mac)) => tag.copy_from_slice(&mac.clone().chain_update(body).finalize().into_bytes()[..TAG_SIZE]),
             None => tag.fill(0),

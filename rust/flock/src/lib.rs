@@ -19,6 +19,7 @@ mod refused;
 pub mod replay_window;
 mod schedule;
 mod settings;
+mod tether;
 mod utc;
 
 pub use counters::Counters;
@@ -27,3 +28,4 @@ pub use machine::{AcceptedHeader, HeaderRefusal, Machine, PeerReport, Report, Ve
 pub use peer::Route;
 pub use refused::RefusedSender;
 pub use settings::{AnchorPolicy, MAX_PEERS, Settings};
+pub use tether::{Hold, OrderRefusal};

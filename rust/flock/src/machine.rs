@@ -2,10 +2,11 @@
 
 mod headers;
 mod report;
+mod round;
 
 use std::net::SocketAddr;
 
-use crate::correction::State;
+use crate::correction::{FAR_NS, State};
 use flocktime_core::layout::MAX_NODE;
 use flocktime_core::{Discipline, Guidance, Timestamp};
 
@@ -14,14 +15,15 @@ use crate::counters::Counters;
 use crate::handshake::Handshakes;
 use crate::host::Host;
 use crate::keyring::Keyring;
-use crate::packet::{self, Echo, Kind, MAX_S, MAX_U, MAX_Y, Packet, SIZE};
+use crate::packet::{self, Echo, JointStep, Kind, MAX_S, MAX_U, MAX_Y, Packet, TetherFields};
 use crate::partners::Partners;
 use crate::peer::{Measurement, Process, Route};
 use crate::peers::{Peers, Proof};
 use crate::refused::RefusedSenders;
 use crate::schedule::Schedule;
 use crate::settings::Settings;
-use crate::utc::{self, Utc};
+use crate::tether::{NewEpoch, OrderRefusal, Tether};
+use crate::utc::Utc;
 
 pub use headers::{AcceptedHeader, HeaderRefusal};
 pub use report::{PeerReport, Report, Verdict, WrongPeer};
@@ -42,6 +44,11 @@ pub struct Machine {
     headers: headers::LatestHeaders,
     control: ControlLoop,
     utc: Utc,
+    tether: Tether,
+    /// After a step back.
+    new_epoch: Option<NewEpoch>,
+    /// The number of short rounds so far.
+    short_rounds: u32,
     counters: Counters,
     refused: RefusedSenders,
     /// The number of the latest packet.
@@ -61,6 +68,9 @@ impl Machine {
             handshakes: Handshakes::new(std::array::from_fn(|_| host.random())),
             headers: headers::LatestHeaders::default(),
             utc: Utc::default(),
+            tether: Tether::default(),
+            new_epoch: None,
+            short_rounds: 0,
             counters: Counters::default(),
             refused: RefusedSenders::default(),
             sequence: 0,
@@ -70,7 +80,11 @@ impl Machine {
 
     /// Replaces the addresses that requests may go to. At most [`MAX_PEERS`](crate::MAX_PEERS) of them are used.
     pub fn set_peers(&mut self, addresses: &[SocketAddr]) {
+        let had_none = !self.partners.has_candidates();
         self.partners.set_candidates(addresses);
+        if had_none && self.partners.has_candidates() && self.short_rounds == 0 {
+            self.schedule.end_round(); // a new member asks its first peers at once
+        }
     }
 
     /// Replaces the keys. [`Keyring`] describes how to do that without interruption.
@@ -80,7 +94,7 @@ impl Machine {
 
     /// When [`Machine::tick`] is due next, by [`Host::raw_ns`].
     pub fn due_ns(&self) -> u64 {
-        self.schedule.due_ns()
+        self.schedule.due_ns().min(self.tether.stepping.due_ns.unwrap_or(u64::MAX))
     }
 
     /// Does what is due: the correction of a round, and requests to peers. What was missed is not made up for.
@@ -90,11 +104,15 @@ impl Machine {
             self.counters.backward_raw += 1;
             self.control.oscillator_went_back(before_ns, now_ns);
             self.utc.forget();
+            self.tether.stepping.withdraw();
             self.peers.forget_samples();
         }
+        if let Some(step) = self.tether.stepping.take_due(now_ns) {
+            self.make_step(step, host, now_ns);
+        }
         if self.schedule.round_is_due(now_ns) {
-            self.correct_clock(host, now_ns);
-            self.schedule.begin_round(now_ns);
+            let round_ns = self.correct_clock(host, now_ns);
+            self.schedule.begin_round(now_ns, round_ns);
             self.handshakes.begin_round();
             let receivers = if self.control.asks_all() {
                 self.partners.all(self.settings.origin)
@@ -108,28 +126,6 @@ impl Machine {
             self.enter(&route);
             send(address, &self.packet_for(&route, Kind::Request, host));
         }
-    }
-
-    /// Ends a round: the peers vote, and the clock is corrected.
-    fn correct_clock(&mut self, host: &impl Host, now_ns: u64) {
-        let os = host.os();
-        let late_ns = host.raw_ns().saturating_sub(now_ns);
-        let Self { settings, peers, control, utc, counters, .. } = self;
-        let (round, tuning) = (self.schedule.round(), &settings.tuning);
-        let now = Now { h_ns: now_ns, l_ns: control.discipline.at(now_ns) };
-        peers.measure_offsets(round, now, tuning.round_ns);
-        let voters = peers.choose_voters(round, control.is_settled());
-        let decision = control.decide(&voters, peers.heard(round).count(), now, &os);
-        peers.own_clock_moved(decision.moved_ns);
-        peers.suspect(&decision.step, round, tuning.max_drift_ns);
-        let own_utc = utc::own_estimate(settings.anchor, &os, late_ns, decision.now);
-        utc.update(own_utc, peers, &voters, decision.now, settings);
-        peers.suspect_os_clocks(&decision.step, os.offset_ns(decision.now.l_ns), utc.estimate, tuning.max_drift_ns);
-        counters.rounds += 1;
-        counters.rounds_without_quorum += u64::from(!decision.step.quorum);
-        counters.jumps += u64::from(settings.steer && decision.step.jump_ns != 0.0);
-        control.correct(decision, &os, utc);
-        peers.forget_silent(round, &self.partners);
     }
 
     /// Uses a datagram that arrived at `received_ns` by [`Host::raw_ns`], if possible as the kernel measured it. A request is answered
@@ -164,13 +160,16 @@ impl Machine {
                     let cookie = self.handshakes.cookie(from, &packet, self.verified(from), self.schedule.round());
                     let echo = Some(Echo { nonce: packet.nonce, received_ns });
                     let timestamp = self.timestamp_for(&route, host);
-                    send(from, &self.write(Kind::Reply, cookie, echo, timestamp, host.raw_ns(), host));
+                    let reply = self.packet(Kind::Reply, cookie, echo, timestamp, host.raw_ns(), host);
+                    // Its address may be forged, so the reply must not be longer than any request.
+                    let tether = Some(TetherFields { announcement: None, ..self.tether.fields() });
+                    send(from, &self.seal(&Packet { tether, ..reply }));
                 }
             }
             Proof::Valid => {
                 self.accept(&route, &packet, received_ns);
-                if packet.timestamp != Timestamp::MIN && self.control.exchanges_timestamps() {
-                    host.merge(packet.timestamp, key_id != 0);
+                if let Some(timestamp) = self.timestamp_to_merge(&packet, received_ns) {
+                    host.merge(timestamp, key_id != 0);
                 }
                 self.partners.answered(from);
                 self.refused.remove(from);
@@ -179,6 +178,26 @@ impl Machine {
                 }
             }
         }
+    }
+
+    /// What the clock merges of a datagram's timestamp. A datagram is no cause of the application's events, so it need not be all.
+    fn timestamp_to_merge(&self, packet: &Packet, received_ns: u64) -> Option<Timestamp> {
+        let (guidance, sent) = (self.control.guidance, packet.timestamp);
+        if sent == Timestamp::MIN || !self.control.exchanges_timestamps() {
+            return None;
+        }
+        if !guidance.in_force {
+            return Some(sent);
+        }
+        let shown_us = u64::try_from(guidance.discipline.at(received_ns) / 1000).unwrap_or(0);
+        if !packet.synchronised_once && sent.physical_us() > shown_us {
+            // The sender still follows its OS clock, which must not pull the timestamps of the whole flock ahead.
+            return Timestamp::new(shown_us, 0, sent.node(), sent.epoch()).ok();
+        }
+        // If this member has missed a step back, it makes that step before it enters the new epoch.
+        let has_moved = packet.tether.is_some_and(|peer| peer.moves_back != self.tether.fields().moves_back);
+        let is_far_behind = shown_us.saturating_sub(sent.physical_us()) as f64 * 1e3 > FAR_NS;
+        (!(packet.synchronised_once && has_moved && is_far_behind)).then_some(sent)
     }
 
     fn is_own(&self, packet: &Packet) -> bool {
@@ -226,7 +245,9 @@ impl Machine {
     fn accept(&mut self, route: &Route, packet: &Packet, received_ns: u64) {
         self.counters.accepted += 1;
         let Some(peer) = self.peers.get_mut(route) else { return };
-        match peer.accept(packet, received_ns, self.schedule.round()) {
+        // The packet may have been on its way during a step.
+        let stepped = self.tether.stepping.made.and_then(|step| packet.after_step(step));
+        match peer.accept(stepped.as_ref().unwrap_or(packet), received_ns, self.schedule.round()) {
             Measurement::None => {}
             Measurement::Impossible => self.counters.impossible += 1,
             Measurement::Sample => self.counters.samples += 1,
@@ -245,13 +266,14 @@ impl Machine {
     }
 
     /// A packet for a known peer, with a nonce that it can echo. The time of sending is read last.
-    fn packet_for(&mut self, to: &Route, kind: Kind, host: &impl Host) -> [u8; SIZE] {
+    fn packet_for(&mut self, to: &Route, kind: Kind, host: &impl Host) -> Vec<u8> {
         let nonce = host.random().max(1);
         let timestamp = self.timestamp_for(to, host);
         let echo = self.peers.get(to).and_then(|peer| peer.process.as_ref()).map(Process::echo);
         let sent_ns = host.raw_ns();
         let nonce = self.peers.send(to, nonce, sent_ns);
-        self.write(kind, nonce, echo, timestamp, sent_ns, host)
+        let packet = self.packet(kind, nonce, echo, timestamp, sent_ns, host);
+        self.seal(&packet)
     }
 
     /// A header always carries a timestamp, because its message is sent in any case.
@@ -260,7 +282,7 @@ impl Machine {
         if datagram && !self.control.exchanges_timestamps() { None } else { host.timestamp() }
     }
 
-    fn write(
+    fn packet(
         &mut self,
         kind: Kind,
         nonce: u64,
@@ -268,14 +290,14 @@ impl Machine {
         timestamp: Option<Timestamp>,
         sent_ns: u64,
         host: &impl Host,
-    ) -> [u8; SIZE] {
+    ) -> Packet {
         self.settings.node = host.node().unwrap_or(self.settings.node) & MAX_NODE;
         self.sequence += 1;
         self.counters.sent += 1;
         let line = self.control.discipline;
         let now = Now { h_ns: sent_ns, l_ns: line.at(sent_ns) };
-        let (s, u) = slews_at(&line, sent_ns);
-        let packet = Packet {
+        let (s, u) = line.slews_at(sent_ns);
+        Packet {
             kind,
             state: self.state(),
             node: self.settings.node,
@@ -293,12 +315,47 @@ impl Machine {
             anchor: self.utc.anchor(now),
             echo,
             synchronised_once: self.control.rule.joined(),
+            tether: Some(self.tether.fields()),
             timestamp: timestamp.unwrap_or(Timestamp::MIN),
-        };
-        #[allow(clippy::expect_used, reason = "each field was limited above")]
-        let mut bytes = packet::encode(&packet).expect("all fields are valid");
+        }
+    }
+
+    fn seal(&self, packet: &Packet) -> Vec<u8> {
+        #[allow(clippy::expect_used, reason = "`Machine::packet` has limited each field")]
+        let mut bytes = packet::encode(packet).expect("all fields are valid");
         self.settings.keyring.seal(&mut bytes);
         bytes
+    }
+
+    /// The step that would move the flock to its reference, in either direction. Nothing changes until [`Machine::order_step`].
+    ///
+    /// # Errors
+    ///
+    /// [`OrderRefusal`] with the reason.
+    pub fn plan_step(&self, host: &impl Host) -> Result<JointStep, OrderRefusal> {
+        let has_voters = self.control.latest.as_ref().is_some_and(|step| !step.outside.is_empty());
+        let knows_the_flock = match self.state() {
+            State::Synchronised => true,
+            State::Alone => self.control.rule.joined(),
+            State::Monitoring => has_voters,
+            State::Joining | State::Undecided | State::Degraded => false,
+        };
+        if !knows_the_flock {
+            return Err(OrderRefusal::NotSynchronised);
+        }
+        self.tether.plan_order(&self.settings, self.control.discipline.at(host.raw_ns()))
+    }
+
+    /// Announces the step of [`Machine::plan_step`] as an operator's order. The flock makes it if more than two thirds of the members
+    /// find that it leads to their reference. A step back also begins a new epoch.
+    ///
+    /// # Errors
+    ///
+    /// As [`Machine::plan_step`].
+    pub fn order_step(&mut self, host: &impl Host) -> Result<JointStep, OrderRefusal> {
+        let step = self.plan_step(host)?;
+        self.tether.stepping.order(step);
+        Ok(step)
     }
 
     /// The disciplined clock. Its value at an instant of [`Host::raw_ns`] is what this member takes the time to be.
@@ -325,9 +382,4 @@ impl Machine {
     pub fn settings(&self) -> &Settings {
         &self.settings
     }
-}
-
-/// The phase slew and the slew towards UTC that are in effect at this H.
-fn slews_at(line: &Discipline, h_ns: u64) -> (f64, f64) {
-    if h_ns.saturating_sub(line.h0_ns) <= line.slew_ns { (line.s, line.u) } else { (0.0, 0.0) }
 }

@@ -125,6 +125,16 @@ impl Partners {
         self.present.push(returned);
     }
 
+    /// Whether more than a third of the members that this one asks do not answer, counting this member too.
+    pub(crate) fn are_many_silent(&self) -> bool {
+        let unanswered = self.present.iter().filter(|partner| partner.unanswered >= MAX_UNANSWERED).count();
+        3 * (unanswered + self.lost.len()) > self.present.len() + self.lost.len() + 1
+    }
+
+    pub(crate) fn has_candidates(&self) -> bool {
+        !self.candidates.is_empty()
+    }
+
     pub(crate) fn contains(&self, address: SocketAddr) -> bool {
         self.present.iter().any(|partner| partner.address == address)
     }

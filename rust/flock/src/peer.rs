@@ -3,10 +3,10 @@
 use std::fmt;
 use std::net::SocketAddr;
 
-use crate::correction::{Exchange, Measured, PeerFilter};
+use crate::correction::{Exchange, HostClock, Measured, PeerFilter};
 use flocktime_core::Discipline;
 
-use crate::control::Now;
+use crate::control::{Now, SLEW_ROUNDS};
 use crate::packet::{Echo, Packet};
 use crate::replay_window::ReplayWindow;
 
@@ -34,7 +34,7 @@ impl fmt::Display for Route {
 }
 
 /// A process counts as heard for so many rounds after its latest packet.
-const HEARD_ROUNDS: u64 = 16;
+pub(crate) const HEARD_ROUNDS: u64 = 16;
 /// The number of nonces that are remembered for a peer.
 const NONCES: usize = 16;
 /// A nonce in a header is remembered for at least so long, nanoseconds, so that a slow response still proves its sender.
@@ -219,12 +219,23 @@ impl Process {
         Measurement::Jump
     }
 
-    /// Its disciplined clock minus this member's. Its slews last for `round_ns`, until about its next round.
+    /// Its disciplined clock minus this member's. Its phase slew lasts for `round_ns`, until about its next round. Its slew
+    /// towards the reference lasts as long as this member's own, so a pause of this member does not look like an offset.
     pub(crate) fn offset_at(&self, now: Now, round_ns: u64) -> Option<Measured> {
         let oscillator = self.filter.estimate(now.h_ns)?;
         let Packet { tx_h_ns, tx_l_ns, y, s, u, .. } = self.latest;
-        let line = Discipline { h0_ns: tx_h_ns, l0_ns: tx_l_ns, y, s, u, slew_ns: round_ns };
-        let its_ns = line.at(now.h_ns.wrapping_add_signed(oscillator.offset_ns));
+        let line = Discipline { h0_ns: tx_h_ns, l0_ns: tx_l_ns, y, s: 0.0, u, slew_ns: SLEW_ROUNDS * round_ns };
+        let its_h_ns = now.h_ns.wrapping_add_signed(oscillator.offset_ns);
+        let slewed_ns = s * (1.0 + y) * its_h_ns.saturating_sub(tx_h_ns).min(round_ns) as f64;
+        let its_ns = line.at(its_h_ns).saturating_add(slewed_ns as i64);
         Some(Measured { ns: (i128::from(its_ns) - i128::from(now.l_ns)) as f64, error_ns: oscillator.error_ns })
+    }
+
+    /// Its OS clock, if the flock's time is `flock_ns` ahead of this member's disciplined clock.
+    pub(crate) fn host_clock(&self, now: Now, round_ns: u64, flock_ns: f64) -> Option<HostClock> {
+        let oscillator = self.filter.estimate(now.h_ns)?;
+        let offset_ns =
+            self.offset.or_else(|| self.offset_at(now, round_ns))?.ns + self.os_offset_ns? as f64 - flock_ns;
+        Some(HostClock { offset_ns, oscillator_ns: oscillator.offset_ns, error_ns: oscillator.error_ns })
     }
 }

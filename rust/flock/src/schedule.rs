@@ -42,9 +42,15 @@ impl Schedule {
         now_ns >= self.next_round_ns
     }
 
-    /// Begins a round. One that is late by a whole round delays those after it: rounds are never made up for.
-    pub(crate) fn begin_round(&mut self, now_ns: u64) {
+    /// Lets the next round begin at once.
+    pub(crate) fn end_round(&mut self) {
+        self.next_round_ns = self.seen_ns;
+    }
+
+    /// Begins a round of this length. One that is late by a whole round delays those after it: rounds are never made up for.
+    pub(crate) fn begin_round(&mut self, now_ns: u64, round_ns: u64) {
         self.round += 1;
+        self.round_ns = round_ns;
         let next_ns = self.next_round_ns.checked_add(self.round_ns).filter(|&next_ns| next_ns > now_ns);
         self.next_round_ns = next_ns.unwrap_or(now_ns.saturating_add(self.round_ns));
     }

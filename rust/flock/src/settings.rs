@@ -43,6 +43,11 @@ pub struct Settings {
     pub refuse_until_ready: bool,
     /// Whether the member's OS clock counts as UTC.
     pub anchor: AnchorPolicy,
+    /// Whether the member proposes and supports a step forward when the flock is far behind its reference. It follows the flock and
+    /// an operator's order in any case.
+    pub auto_step: bool,
+    /// The drift limit of a synchronised member does not fall below this, nanoseconds.
+    pub min_drift_ns: f64,
     /// The parameters of the control loop.
     pub tuning: Tuning,
 }
@@ -60,6 +65,9 @@ impl Settings {
             steer: true,
             refuse_until_ready: false,
             anchor: AnchorPolicy::Detect,
+            auto_step: true,
+            // Hosts outside the flock that use public time servers can be tens of milliseconds ahead.
+            min_drift_ns: 100e6,
             tuning: Tuning::default(),
         }
     }

@@ -1,13 +1,13 @@
 //! [`Utc`]: what this member knows about UTC, and what it tells its peers.
 
-use crate::correction::{MAX_UTC_ERROR_NS, Measured, UtcStep, majority_span, utc_step};
+use crate::correction::{MAX_UTC_ERROR_NS, Measured, agreed_estimate, majority_span};
 use flocktime_core::DRIFT_PPB;
 
 use crate::control::Now;
 use crate::host::OsTime;
 use crate::packet::Anchor;
 use crate::peer::Process;
-use crate::peers::{Peers, SUSPECT, Voter, one_of_each_origin};
+use crate::peers::{Peers, SUSPECT, one_of_each_origin};
 use crate::settings::{AnchorPolicy, Settings};
 
 /// An estimate that was passed on more often is not used.
@@ -21,8 +21,8 @@ const CAUTION: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Utc {
-    /// The slew towards UTC of this round.
-    pub(crate) slew: f64,
+    /// Whether any anchor is heard, directly or through others. This member counts too.
+    pub(crate) hears_anchors: bool,
     /// UTC minus this member's disciplined clock.
     pub(crate) estimate: Option<Measured>,
     /// The range of the same that contains UTC if most anchors are right, nanoseconds.
@@ -63,25 +63,17 @@ impl Utc {
         })
     }
 
-    /// Calculates the estimate and the slew of a round. `own` is this member's OS clock, if it counts as UTC: then the member tells
+    /// Calculates the estimate of a round. `own` is this member's OS clock, if it counts as UTC: then the member tells
     /// its peers that, and otherwise what it has heard.
-    pub(crate) fn update(
-        &mut self,
-        own: Option<Measured>,
-        peers: &Peers,
-        voters: &[Voter],
-        now: Now,
-        settings: &Settings,
-    ) {
+    pub(crate) fn update(&mut self, own: Option<Measured>, peers: &Peers, now: Now, settings: &Settings) {
         let mut claims = claims(peers, own.map(|_| settings.origin), now, settings.tuning.round_ns as f64);
         claims.extend(own.map(|estimate| Claim { hops: 0, estimate, span_ns: estimate.span_ns() }));
         // Only those nearest to an anchor count: an estimate that was passed on and comes back confirms nothing.
         let fewest = claims.iter().map(|claim| claim.hops).min().unwrap_or(MAX_HOPS);
         claims.retain(|claim| claim.hops == fewest);
         let estimates: Vec<Measured> = claims.iter().map(|claim| claim.estimate).collect();
-        let slews: Vec<f64> = voters.iter().map(|voter| voter.utc_slew).collect();
-        UtcStep { slew: self.slew, estimate: self.estimate } =
-            utc_step(&estimates, &slews, self.slew, &settings.tuning);
+        self.hears_anchors = !claims.is_empty();
+        self.estimate = agreed_estimate(&estimates);
         self.span_ns = majority_span(&claims.iter().map(|claim| claim.span_ns).collect::<Vec<_>>());
         let passed_on = self.estimate.zip(self.span_ns).map(|(Measured { ns, error_ns }, (low, high))| {
             // Error bounds of other members depend on it, so it covers the whole range.

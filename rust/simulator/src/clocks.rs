@@ -136,12 +136,14 @@ impl Oscillator {
 }
 
 /// The clock of an operating system.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(crate) enum OsClock {
     /// It runs on the oscillator since it showed `wall_ns` at this H.
     Free { wall_ns: i64, h_ns: u64 },
     /// NTP keeps it at a constant offset from true time, and states an error bound.
     Synchronised { offset_ns: i64, error_ns: u64 },
+    /// A time service keeps it near a constant offset from true time, and states no error bound.
+    Kept { offset_ns: i64, polls: Polls },
 }
 
 impl OsClock {
@@ -150,16 +152,73 @@ impl OsClock {
         Self::Free { wall_ns: START_NS + true_ns + offset_ns, h_ns }
     }
 
-    pub(crate) fn read(&self, true_ns: i64, now_h_ns: u64) -> OsTime {
-        match *self {
-            Self::Free { wall_ns, h_ns } => {
-                let elapsed = now_h_ns.wrapping_sub(h_ns) as i64; // negative if H was set back
-                OsTime { wall_ns: wall_ns.saturating_add(elapsed), error_ns: None }
-            }
-            Self::Synchronised { offset_ns, error_ns } => {
-                OsTime { wall_ns: START_NS + true_ns + offset_ns, error_ns: Some(error_ns) }
-            }
+    /// The oscillator is going to stand still for so long, and this clock is going to count that time.
+    pub(crate) fn sleep(&mut self, for_ns: i64) {
+        if let Self::Free { wall_ns, .. } = self {
+            *wall_ns = wall_ns.saturating_add(for_ns);
         }
+    }
+
+    pub(crate) fn read(&mut self, true_ns: i64, now_h_ns: u64) -> OsTime {
+        let (wall_ns, error_ns) = match self {
+            Self::Free { wall_ns, h_ns } => {
+                let elapsed = now_h_ns.wrapping_sub(*h_ns) as i64; // negative if H was set back
+                (wall_ns.saturating_add(elapsed), None)
+            }
+            Self::Synchronised { offset_ns, error_ns } => (START_NS + true_ns + *offset_ns, Some(*error_ns)),
+            Self::Kept { offset_ns, polls } => (START_NS + true_ns + *offset_ns + polls.error_ns(true_ns), None),
+        };
+        OsTime { wall_ns, error_ns, slept_ns: 0 }
+    }
+}
+
+/// The polls of a time service. Each one leaves another error.
+#[derive(Clone, Debug)]
+pub(crate) struct Polls {
+    sd_ns: f64,
+    every_ns: u64,
+    random: Stream,
+    error_ns: i64,
+    next_ns: i64,
+}
+
+impl Polls {
+    /// The first poll is at this instant.
+    pub(crate) fn new(true_ns: i64, clocks: &Clocks, random: Stream) -> Self {
+        Self {
+            sd_ns: clocks.poll_sd_ms * 1e6,
+            every_ns: (clocks.poll_s * 1e9) as u64,
+            random,
+            error_ns: 0,
+            next_ns: true_ns,
+        }
+    }
+
+    fn error_ns(&mut self, true_ns: i64) -> i64 {
+        while true_ns >= self.next_ns {
+            self.error_ns = self.random.normal(self.sd_ns) as i64;
+            self.next_ns += (self.every_ns / 2 + self.random.below(self.every_ns)) as i64;
+        }
+        self.error_ns
+    }
+}
+
+/// What faults add to an OS clock, whatever keeps it.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct OsError {
+    since_ns: i64,
+    offset_ns: i64,
+    ppm: f64,
+}
+
+impl OsError {
+    pub(crate) fn at(&self, true_ns: i64) -> i64 {
+        self.offset_ns.saturating_add(((true_ns - self.since_ns) as f64 * self.ppm / 1e6) as i64)
+    }
+
+    /// Adds an offset and a rate from this instant on.
+    pub(crate) fn add(&mut self, true_ns: i64, offset_ns: i64, ppm: f64) {
+        *self = Self { since_ns: true_ns, offset_ns: self.at(true_ns).saturating_add(offset_ns), ppm: self.ppm + ppm };
     }
 }
 

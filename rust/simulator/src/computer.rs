@@ -5,7 +5,7 @@ use std::net::{Ipv4Addr, SocketAddr};
 use flocktime_flock::correction::State;
 use flocktime_flock::{Machine, OsTime, Settings};
 
-use crate::clocks::{OsClock, Oscillator};
+use crate::clocks::{OsClock, OsError, Oscillator, Polls};
 use crate::environment::Environment;
 use crate::outcome::Condition;
 use crate::random::{Purpose, Seeds, Stream};
@@ -68,6 +68,8 @@ pub(crate) struct Computer {
     pub(crate) address: SocketAddr,
     pub(crate) oscillator: Oscillator,
     os_clock: OsClock,
+    pub(crate) os_error: OsError,
+    slept_ns: u64,
     pub(crate) process: Option<Box<Process>>,
     pub(crate) condition: Condition,
     /// The number of the fault because of which it sends wrong times now.
@@ -86,17 +88,22 @@ pub(crate) struct Computer {
 impl Computer {
     pub(crate) fn new(place: u32, generation: u32, true_ns: i64, clocks: &Clocks, seeds: Seeds) -> Self {
         let object = [place.into(), generation.into(), 0];
-        let mut random = seeds.stream(Purpose::Oscillator, object);
-        let rate = random.normal(clocks.rate_sd_ppm).clamp(-clocks.rate_max_ppm, clocks.rate_max_ppm);
+        let host = if place < clocks.on_one_host { [0; 3] } else { object };
+        let mut random = seeds.stream(Purpose::Oscillator, host);
+        let rate =
+            (clocks.rate_mean_ppm + random.normal(clocks.rate_sd_ppm)).clamp(-clocks.rate_max_ppm, clocks.rate_max_ppm);
         // It has been running for an hour to a month.
         let up_ns = 3_600_000_000_000 + random.below(30 * 86_400_000_000_000);
         let mut oscillator = Oscillator::new(up_ns, rate, *clocks, random);
         let h_ns = oscillator.at(true_ns);
-        let mut random = seeds.stream(Purpose::OsClock, object);
+        let mut random = seeds.stream(Purpose::OsClock, host);
         let os_clock = if place < clocks.ntp_members {
             let sd_ns = clocks.ntp_sd_ms * 1e6;
             let offset_ns = random.normal(sd_ns).clamp(-4.0 * sd_ns, 4.0 * sd_ns) as i64;
             OsClock::Synchronised { offset_ns, error_ns: (4.0 * sd_ns) as u64 }
+        } else if clocks.kept_right {
+            let offset_ns = random.normal(clocks.ntp_sd_ms * 1e6) as i64;
+            OsClock::Kept { offset_ns, polls: Polls::new(true_ns, clocks, random) }
         } else {
             OsClock::set(true_ns, h_ns, random.normal(clocks.offset_sd_ms * 1e6) as i64)
         };
@@ -106,6 +113,8 @@ impl Computer {
             address: address(place, generation),
             oscillator,
             os_clock,
+            os_error: OsError::default(),
+            slept_ns: 0,
             process: None,
             condition: Condition::Honest,
             wrong_times: None,
@@ -117,10 +126,11 @@ impl Computer {
         }
     }
 
-    /// Another computer at the same place, with a new address. Messages and timers of the old one are void.
+    /// Another computer at the same place, with a new address. Messages and timers of the old one are void. It has the same time
+    /// server, and so the same error of the OS clock.
     pub(crate) fn replace(&mut self, true_ns: i64, clocks: &Clocks, seeds: Seeds) {
         let new = Self::new(self.place, self.generation.wrapping_add(1), true_ns, clocks, seeds);
-        *self = Self { timer: (i64::MAX, self.timer.1), starts: self.starts, ..new };
+        *self = Self { timer: (i64::MAX, self.timer.1), starts: self.starts, os_error: self.os_error, ..new };
     }
 
     /// Starts a process. It has the address and the origin of the previous one, or a new origin.
@@ -145,9 +155,18 @@ impl Computer {
         self.os_clock = OsClock::set(true_ns, self.oscillator.at(true_ns), offset_ns);
     }
 
+    /// Suspends the machine for this time.
+    pub(crate) fn sleep(&mut self, true_ns: i64, for_ns: i64) {
+        self.oscillator.freeze(true_ns, for_ns);
+        self.os_clock.sleep(for_ns);
+        self.paused_until_ns = true_ns + for_ns;
+        self.slept_ns += for_ns.unsigned_abs();
+    }
+
     /// The oscillator and the OS clock.
     pub(crate) fn read(&mut self, true_ns: i64) -> (u64, OsTime) {
         let h_ns = self.oscillator.at(true_ns);
-        (h_ns, self.os_clock.read(true_ns, h_ns))
+        let os = self.os_clock.read(true_ns, h_ns);
+        (h_ns, OsTime { wall_ns: os.wall_ns.saturating_add(self.os_error.at(true_ns)), slept_ns: self.slept_ns, ..os })
     }
 }

@@ -69,7 +69,7 @@ impl<'a> Engine<'a> {
         for fault in &scenario.faults {
             for member in fault.members.members(scenario.nodes) {
                 let condition = &mut computers[member as usize].condition;
-                *condition = fault.kind.condition().max(*condition);
+                *condition = fault.condition(scenario.nodes).max(*condition);
             }
         }
         Self {
@@ -170,7 +170,7 @@ impl<'a> Engine<'a> {
         let h_ns = self.enter_now(at);
         let computer = &mut self.computers[at as usize];
         let Some(process) = computer.process.as_deref_mut() else { return };
-        let before_ns = process.shown_at(h_ns);
+        let before = (process.shown_at(h_ns), process.machine.counters().joint_steps);
         let mut datagrams = Vec::new();
         let mut send = |to: SocketAddr, bytes: &[u8]| datagrams.push((to, bytes.to_vec()));
         let Process { machine, environment, .. } = process;
@@ -184,7 +184,7 @@ impl<'a> Engine<'a> {
             let line = machine.discipline().to_words().map(u64::to_le_bytes);
             self.trace = XxHash3_64::oneshot_with_seed(self.trace ^ now_ns as u64, line.as_flattened());
         }
-        self.observer.machine_called(now_ns, computer.condition, process, before_ns);
+        self.observer.machine_called(now_ns, computer.condition, process, before);
         self.send_datagrams(at, datagrams);
     }
 

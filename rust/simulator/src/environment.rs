@@ -66,7 +66,7 @@ impl Environment {
             steering,
             refused: Cell::default(),
             readings,
-            os: Cell::new(OsTime { wall_ns: 0, error_ns: None }),
+            os: Cell::new(OsTime::default()),
             random: RefCell::new(random),
             max_drift_us: max_drift_us as i64,
             last: Cell::new(Timestamp::MIN),
@@ -108,7 +108,7 @@ impl Environment {
                 let ahead_us = physical_us.saturating_sub(self.clock.source().wall_us().unwrap_or(i64::MAX));
                 tally.issued += 1;
                 tally.backward += u64::from(timestamp <= self.last.replace(timestamp));
-                tally.beyond_limit += u64::from(ahead_us > self.max_drift_us);
+                tally.beyond_limit += u64::from(ahead_us > self.max_drift_us.max(self.limit_us() as i64));
                 if let Some(expected_ns) = self.expected_ns.get() {
                     let error_us = physical_us.saturating_sub(expected_ns.div_euclid(1000)).abs();
                     tally.error_us = tally.error_us.max(Some(error_us));

@@ -57,6 +57,8 @@ struct Clocks {
     sides: [Vec<i64>; 2],
     /// How far synchronised clocks have advanced since the previous sample.
     advanced: Vec<i64>,
+    /// The OS clocks of honest members minus true time.
+    os_errors: Vec<i64>,
     all_timestamps: Vec<i64>,
     timestamps: Vec<i64>,
 }
@@ -82,13 +84,23 @@ impl Observer {
         self.reference.filter(|_| counts).map(|flock| flock.time_at(true_ns))
     }
 
-    /// Notes what a call of a machine has changed. `before_ns` is what the member showed before the call.
-    pub(crate) fn machine_called(&mut self, true_ns: i64, condition: Condition, process: &mut Process, before_ns: i64) {
+    /// Notes what a call of a machine has changed. `before` is what the member showed before the call, and its number of
+    /// joint steps then.
+    pub(crate) fn machine_called(
+        &mut self,
+        true_ns: i64,
+        condition: Condition,
+        process: &mut Process,
+        before: (i64, u64),
+    ) {
+        let (before_ns, steps_before) = before;
         let (h_ns, joined) = (process.environment.raw_ns(), process.joined_ns.is_some());
         let after_ns = process.shown_at(h_ns);
         let went_back = process.called.is_some_and(|(called_ns, time_ns)| h_ns >= called_ns && before_ns < time_ns);
         let faulty = condition == Condition::Faulty;
-        if joined && (went_back || after_ns < before_ns) {
+        // An operator may move the flock back. The timestamps then ascend by their epoch, which `Tally` checks.
+        let is_joint_step = process.machine.counters().joint_steps > steps_before;
+        if joined && (went_back || (after_ns < before_ns && !is_joint_step)) {
             *(if faulty { &mut self.totals.clocks_backward_faulty } else { &mut self.totals.clocks_backward }) += 1;
         }
         self.totals.jumps_joined += u64::from(joined && after_ns != before_ns && !faulty);
@@ -138,6 +150,9 @@ impl Observer {
         if condition == Condition::Faulty {
             return None;
         }
+        if computer.paused_until_ns <= true_ns {
+            check_interval(true_ns, readings.0, process, sample);
+        }
         let time_ns = process.time_at(readings.0);
         let state = process.machine.state();
         if condition == Condition::Honest {
@@ -145,6 +160,7 @@ impl Observer {
             sample.degraded += u32::from(state == State::Degraded);
             sample.undecided += u32::from(state == State::Undecided);
             clocks.all.push(time_ns);
+            clocks.os_errors.push(readings.1.wall_ns.saturating_sub(START_NS + true_ns));
             let expected_ns = self.expected_ns(true_ns, condition, process);
             process.environment.set(readings, expected_ns);
             let next_us = process.environment.next_us();
@@ -177,6 +193,8 @@ impl Observer {
         sample.p50_ns = synchronised.pairwise(0.5);
         sample.p99_ns = synchronised.pairwise(0.99);
         sample.offset_ns = synchronised.median().map(|median| median.saturating_sub(START_NS + true_ns));
+        sample.os_error_ns = clocks.os_errors.iter().map(|error_ns| error_ns.saturating_abs()).max();
+        sample.os_spread_ns = Spread::of(clocks.os_errors).skew();
         sample.all_skew_ns = all.skew();
         sample.all_sd_ns = all.sd();
         sample.settled = clocks.settled.len() as u32;
@@ -234,4 +252,12 @@ impl Observer {
         accusations.sort_by_key(|accused| (Reverse(accused.max_accusers), accused.member));
         accusations
     }
+}
+
+/// Counts the error bound of a member, if it has one, and whether true time lies outside it.
+fn check_interval(true_ns: i64, h_ns: u64, process: &Process, sample: &mut Sample) {
+    let guidance = process.machine.guidance();
+    let Some(bound) = guidance.bound_at(h_ns).filter(|_| guidance.in_force) else { return };
+    sample.intervals += 1;
+    sample.intervals_missed += u32::from(process.shown_at(h_ns).abs_diff(START_NS + true_ns) > bound.error_ns);
 }

@@ -41,6 +41,10 @@ pub struct Sample {
     pub slowest_ppm: f64,
     pub fastest_ppm: f64,
     pub offset_ns: Option<i64>,
+    pub os_error_ns: Option<i64>,
+    pub os_spread_ns: Option<i64>,
+    pub intervals: u32,
+    pub intervals_missed: u32,
     pub gap_ns: Option<i64>,
     pub accusers: u32,
     pub honest_accused: u32,
@@ -96,6 +100,8 @@ pub struct Totals {
     pub samples: u64,
     pub rejected: u64,
     pub replaced: u64,
+    pub joint_steps: u64,
+    pub orders_refused: u64,
 }
 
 /// How a member counts in the results.
@@ -134,4 +140,5 @@ pub struct MemberOutcome {
     pub distant_members: Vec<u32>,
     pub timestamp_offset_us: Option<i64>,
     pub jumps: u64,
+    pub epoch: u16,
 }

@@ -28,6 +28,7 @@ pub(crate) fn outcome(mut engine: Engine<'_>) -> Outcome {
         totals.rounds += counters.rounds;
         if computer.condition != Condition::Faulty {
             totals.jumps += counters.jumps;
+            totals.joint_steps = totals.joint_steps.max(counters.joint_steps);
             totals.samples += counters.samples;
             totals.refused_gossip += process.environment.refused.get();
             totals.rejected += counters.received - counters.accepted;
@@ -108,6 +109,7 @@ fn describe(computer: &mut Computer, now_ns: i64, flock_ns: Option<i64>) -> Memb
         distant_members: distant.filter_map(|peer| place(&peer.route)).take(MAX_ACCUSED).collect(),
         timestamp_offset_us: next_us.map(|next_us| next_us.saturating_sub((START_NS + now_ns) / 1000)),
         jumps: report.counters.jumps,
+        epoch: process.environment.clock.epoch(),
         ..down
     }
 }

@@ -61,6 +61,16 @@ pub(crate) struct Clocks {
     pub(crate) ntp_members: u32,
     /// The standard deviation of such a clock's offset. Its stated error bound is four times that.
     pub(crate) ntp_sd_ms: f64,
+    /// A time service keeps the other OS clocks right too, to `ntp_sd_ms`, but states no error bound.
+    pub(crate) kept_right: bool,
+    /// The standard deviation of a further error of those clocks, which changes in a step at each poll of their time server.
+    pub(crate) poll_sd_ms: f64,
+    /// The mean time between two polls.
+    pub(crate) poll_s: f64,
+    /// The rate error that all oscillators have in common.
+    pub(crate) rate_mean_ppm: f64,
+    /// So many members run on one host, and share its oscillator and OS clock. They are the first ones.
+    pub(crate) on_one_host: u32,
 }
 
 impl Default for Clocks {
@@ -72,6 +82,11 @@ impl Default for Clocks {
             offset_sd_ms: 100.0,
             ntp_members: 0,
             ntp_sd_ms: 1.0,
+            kept_right: false,
+            poll_sd_ms: 0.0,
+            poll_s: 64.0,
+            rate_mean_ppm: 0.0,
+            on_one_host: 0,
         }
     }
 }
@@ -102,6 +117,9 @@ pub(crate) struct Gossip {
     view: u32,
     /// The drift limit of the clocks.
     pub(crate) max_drift_ms: f64,
+    /// How far the limit falls after synchronisation.
+    min_drift_ms: f64,
+    auto_step: bool,
     signed: bool,
     steer: bool,
     tuning: Tuning,
@@ -109,7 +127,17 @@ pub(crate) struct Gossip {
 
 impl Default for Gossip {
     fn default() -> Self {
-        Self { fanout: 4, view: 16, max_drift_ms: 500.0, signed: true, steer: true, tuning: Tuning::default() }
+        let Settings { min_drift_ns, auto_step, .. } = Settings::new(0, 0, 0);
+        Self {
+            fanout: 4,
+            view: 16,
+            max_drift_ms: 500.0,
+            min_drift_ms: min_drift_ns / 1e6,
+            auto_step,
+            signed: true,
+            steer: true,
+            tuning: Tuning::default(),
+        }
     }
 }
 
@@ -122,6 +150,8 @@ impl Gossip {
             fanout: self.fanout as usize,
             view: self.view as usize,
             steer: self.steer,
+            auto_step: self.auto_step,
+            min_drift_ns: self.min_drift_ms * 1e6,
             tuning: Tuning { max_drift_ns: self.max_drift_ms * 1e6, ..self.tuning },
             ..Settings::new(0, 0, 0)
         }
@@ -243,6 +273,18 @@ pub(crate) enum Kind {
         #[serde(default = "one")]
         of_limit: f64,
     },
+    /// Announces steps of this size again and again, as an operator's order and as agreed.
+    Propose { offset_s: f64 },
+    /// Claims an OS clock that is ahead to one half of the members, and behind to the other half.
+    OsLie { offset_s: f64 },
+    /// The OS clock is moved, and back at the end. Its time service keeps it there meanwhile, and an anchor stays an anchor.
+    OsShift { offset_s: f64 },
+    /// The OS clock runs faster by this, as in a leap smear. It keeps what it has gained.
+    OsSlew { ppm: f64 },
+    /// The machine is suspended: its process and its oscillator stop, and its OS clock counts the time.
+    Sleep { for_s: f64 },
+    /// No fault: an operator orders this member to move the flock to its reference.
+    Move,
     /// The OS clock is set to a wrong time, and back at the end. The oscillator is not affected.
     OsSet { offset_s: f64 },
     /// The oscillator jumps ahead and back in turn.
@@ -270,10 +312,15 @@ const fn until_2051() -> f64 {
     788_918_400.0
 }
 
-impl Kind {
-    pub(crate) fn condition(&self) -> Condition {
-        match self {
-            Self::OsSet { .. } | Self::Pause | Self::Restart => Condition::Troubled,
+impl Fault {
+    /// How its members count in a flock of this size. What happens to all hosts alike is no member's trouble.
+    pub(crate) fn condition(&self, nodes: u32) -> Condition {
+        let is_shared = self.members.members(nodes).len() == nodes as usize;
+        match self.kind {
+            Kind::Move => Condition::Honest,
+            Kind::OsShift { .. } | Kind::OsSlew { .. } | Kind::Sleep { .. } if is_shared => Condition::Honest,
+            Kind::OsShift { .. } | Kind::OsSlew { .. } | Kind::Sleep { .. } => Condition::Troubled,
+            Kind::OsSet { .. } | Kind::Pause | Kind::Restart => Condition::Troubled,
             _ => Condition::Faulty,
         }
     }

@@ -6,9 +6,12 @@
 use flocktime_core::Timestamp;
 use flocktime_core::layout::HORIZON;
 use flocktime_flock::keyring::Keyring;
-use flocktime_flock::packet::{self, MAX_Y, Packet, State};
+use flocktime_flock::packet::{self, Announcement, JointStep, MAX_Y, Packet, State, TetherFields};
 
-use crate::scenario::Kind;
+use crate::scenario::{Kind, ns};
+
+/// The time between the steps that a faulty member proposes.
+const PROPOSAL_EVERY_NS: i64 = 50_000_000_000;
 
 /// What a faulty member knows when it sends. Clocks are disciplined clocks, nanoseconds since 1970.
 #[derive(Clone, Copy, Debug)]
@@ -36,6 +39,10 @@ pub(crate) struct Change {
     physical_us: Option<u64>,
     /// Claims to be synchronised.
     synchronised: bool,
+    /// Added to the OS clock, nanoseconds.
+    os_ns: i64,
+    /// Replaces the step that the member announces.
+    step: Option<JointStep>,
 }
 
 impl Change {
@@ -71,6 +78,15 @@ impl Change {
                 let receiver_us = u64::try_from(known.receiver_ns / 1000).unwrap_or(0);
                 Self { physical_us: Some(receiver_us.saturating_add(ahead_us)), ..Self::default() }
             }
+            Kind::Propose { offset_s } => {
+                // All faulty members name the same instant.
+                let at_ns = (known.flock_ns / PROPOSAL_EVERY_NS + 1) * PROPOSAL_EVERY_NS;
+                Self { step: Some(JointStep { at_ns, by_ns: ns(*offset_s), is_ordered: true }), ..Self::default() }
+            }
+            Kind::OsLie { offset_s } => {
+                let os_ns = if known.receiver.is_multiple_of(2) { ns(*offset_s) } else { -ns(*offset_s) };
+                Self { os_ns, ..Self::default() }
+            }
             _ => Self::default(),
         }
     }
@@ -83,7 +99,12 @@ impl Change {
     /// Changes a sealed packet and seals it again.
     pub(crate) fn packet(&self, bytes: &[u8], keyring: &Keyring) -> Vec<u8> {
         let correct = packet::decode(bytes).expect("a machine has written it");
+        let announcement = self.step.map(|step| Announcement { step, is_agreed: true });
+        let announced =
+            |fields: TetherFields| TetherFields { announcement: announcement.or(fields.announcement), ..fields };
         let changed = Packet {
+            os_offset_ns: correct.os_offset_ns.saturating_add(self.os_ns),
+            tether: correct.tether.map(announced),
             tx_l_ns: correct.tx_l_ns.saturating_add(self.offset_ns),
             y: (correct.y + self.rate).clamp(-MAX_Y, MAX_Y),
             timestamp: self.timestamp(correct.timestamp),
@@ -93,7 +114,7 @@ impl Change {
         };
         let mut bytes = packet::encode(&changed).expect("each field was limited above");
         keyring.seal(&mut bytes);
-        bytes.to_vec()
+        bytes
     }
 }
 

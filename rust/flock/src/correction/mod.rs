@@ -2,8 +2,8 @@
 //!
 //! Two packets form an [`Exchange`] of oscillator readings. A [`PeerFilter`] for each peer turns exchanges into an estimate
 //! of the offset and a [`Rate`]. Each peer that may vote becomes a [`Vote`]. Once a round, [`step`] calculates how this member
-//! corrects its disciplined clock, and [`StateRule`] derives the member's [`State`] from all rounds so far. [`utc_step`] adds the
-//! slow slew towards UTC, and [`OsClocks`] finds members whose OS clock is wrong.
+//! corrects its disciplined clock, and [`StateRule`] derives the member's [`State`] from all rounds so far. [`Reference`] says
+//! where real time is, [`shared_slew`] moves the flock there, and [`OsClocks`] finds members whose OS clock is wrong.
 //!
 //! `H` is a member's free-running oscillator. Values that end in `_ns` are nanoseconds; rates and slews are dimensionless (1 ppm
 //! is `1e-6`). The same inputs give the same outputs to the bit in every implementation: only sums, products, quotients and
@@ -11,7 +11,9 @@
 
 mod filter;
 mod os_clocks;
+mod reference;
 mod robust;
+mod slew;
 mod state;
 mod step;
 mod tuning;
@@ -19,10 +21,13 @@ mod utc;
 
 pub use filter::{Exchange, PeerFilter, Rate, Sample};
 pub use os_clocks::OsClocks;
+pub use reference::{Anchors, CONFIRM_NS, Consensus, FAR_NS, HostClock, Reference};
+pub(crate) use robust::{median, sorted};
+pub use slew::shared_slew;
 pub use state::{State, StateRule};
 pub use step::{OwnClock, Step, Vote, step};
 pub use tuning::Tuning;
-pub use utc::{MAX_UTC_ERROR_NS, UtcStep, majority_span, utc_step};
+pub use utc::{MAX_UTC_ERROR_NS, agreed_estimate, majority_span};
 
 /// A measured difference, and its largest error.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -46,18 +46,18 @@ impl Gate {
     }
 }
 
-pub(super) fn sorted(mut values: Vec<f64>) -> Vec<f64> {
+pub(crate) fn sorted(mut values: Vec<f64>) -> Vec<f64> {
     values.sort_by(f64::total_cmp);
     values
 }
 
 /// For an odd number of values, both are the same one.
-fn middle_two(sorted: &[f64]) -> (f64, f64) {
+pub(super) fn middle_two(sorted: &[f64]) -> (f64, f64) {
     (sorted[(sorted.len() - 1) / 2], sorted[sorted.len() / 2])
 }
 
 /// There has to be a value.
-pub(super) fn median(sorted: &[f64]) -> f64 {
+pub(crate) fn median(sorted: &[f64]) -> f64 {
     let (lower, upper) = middle_two(sorted);
     f64::midpoint(lower, upper)
 }

@@ -74,8 +74,8 @@ pub struct StateRule {
 impl StateRule {
     /// Adds a round and returns the new state.
     ///
-    /// `heard` is the number of peers heard lately, with or without a vote. `limit_ns` is the drift limit of members that are
-    /// synchronised, nanoseconds: a timestamp that is farther ahead is refused by them.
+    /// `heard` is the number of peers heard lately, with or without a vote. `limit_ns` is the lowest drift limit of members that are
+    /// synchronised, nanoseconds: they may refuse a timestamp that is farther ahead.
     pub fn advance(&mut self, step: &Step, heard: usize, limit_ns: f64, tuning: &Tuning) -> State {
         let run = |rounds: u32, continues: bool| if continues { rounds.saturating_add(1) } else { 0 };
         let voters = step.outside.len();

@@ -14,12 +14,12 @@ pub struct Tuning {
     pub gain: f64,
     /// The share of the difference in rate that a round takes over.
     pub rate_gain: f64,
-    /// The share of the rate correction that a round gives up. It keeps the common rate, which no member can measure, from
-    /// drifting away from the oscillators. It works over a day; if it were faster, the halves of a cut network would part.
+    /// The share of the rate correction that a round gives up. It keeps the common rate from drifting away from the
+    /// oscillators while the flock follows no reference. It works over a day; if it were faster, the halves of a cut network would part.
     pub rate_leak: f64,
     /// `rate_gain` in the first rounds in which rates are known.
     pub rate_gain_settling: f64,
-    /// The share of the offset from UTC that a second slews away.
+    /// The share of the distance from the reference that a round slews away.
     pub utc_gain: f64,
     /// The smallest gate, nanoseconds. Smaller differences are noise.
     pub gate_min_ns: f64,
@@ -34,9 +34,9 @@ pub struct Tuning {
     pub slew_joined: f64,
     /// The largest rate correction.
     pub rate_max: f64,
-    /// The largest slew towards UTC.
+    /// The largest slew towards the reference.
     pub utc_max: f64,
-    /// The weight of a member's own estimate of UTC in its slew. The rest is what its neighbours do.
+    /// The weight of a member's own distance from the reference in its slew. The rest is what its neighbours do.
     pub utc_share: f64,
     /// A member that has not joined yet jumps over a larger offset, nanoseconds.
     pub jump_joining_ns: f64,
@@ -56,14 +56,14 @@ impl Default for Tuning {
             rate_gain: 0.1,
             rate_leak: 1e-5,
             rate_gain_settling: 0.5,
-            utc_gain: 0.02,
+            utc_gain: 0.01,
             gate_min_ns: 50e3,
             gate_max_ns: 1e6,
             gate_reach_ns: 250e3,
             slew_joining: 0.05,
             slew_joined: 500e-6,
             rate_max: 200e-6,
-            utc_max: 50e-6,
+            utc_max: 500e-6,
             utc_share: 0.1,
             jump_joining_ns: 1e6,
             jump_joined_ns: 128e6,

@@ -1,41 +1,18 @@
-//! Where UTC is, according to members whose OS clock is synchronised, and how a flock moves there together.
+//! Where UTC is, according to members whose OS clock is synchronised.
 
+use super::Measured;
 use super::robust::gate;
-use super::{Measured, Tuning};
 
 /// Added to the error of an estimate that is passed on, nanoseconds: an estimate that no anchor renews fades away.
 const HOP_ERROR_NS: f64 = 2e6;
 /// An estimate of UTC with a larger error is not used, nanoseconds.
 pub const MAX_UTC_ERROR_NS: f64 = 1e9;
 
-/// The result of [`utc_step`].
-#[derive(Clone, Copy, Debug, Default, PartialEq)]
-pub struct UtcStep {
-    /// The slew towards UTC in the coming round: `u`.
-    pub slew: f64,
-    /// The estimate that most of the given ones agree on, with the error that it has when it is passed on.
-    pub estimate: Option<Measured>,
-}
-
-/// Calculates the slew towards UTC from estimates of UTC, the slews of the neighbours, and the member's own present slew.
+/// The estimate of UTC that most of the given ones agree on, with the error that it has when it is passed on.
 ///
-/// The estimate is the median of the estimates whose intervals `offset ± error` overlap where most do (Marzullo 1984), limited to
-/// that overlap. Without a majority there is none.
-///
-/// The slew is mostly that of the neighbours, and to the share [`Tuning::utc_share`] what the member's own estimate asks for.
-/// Otherwise members with different anchors, or none, would drift apart.
-pub fn utc_step(estimates: &[Measured], neighbours: &[f64], own: f64, tuning: &Tuning) -> UtcStep {
-    let estimate = agreed_estimate(estimates);
-    let mut slews = neighbours.to_vec();
-    slews.push(own);
-    let common = gate(&slews, 1e-6, 2.0 * tuning.utc_max, f64::INFINITY, f64::INFINITY).mean(&slews);
-    let target = estimate.map_or(0.0, |utc| tuning.utc_gain * utc.ns / 1e9);
-    let target = target.clamp(-tuning.utc_max, tuning.utc_max);
-    let slew = (common + tuning.utc_share * (target - common)).clamp(-tuning.utc_max, tuning.utc_max);
-    UtcStep { slew, estimate }
-}
-
-fn agreed_estimate(estimates: &[Measured]) -> Option<Measured> {
+/// It is the median of the estimates whose intervals `offset ± error` overlap where most do (Marzullo 1984), limited to that overlap.
+/// Without a majority there is none.
+pub fn agreed_estimate(estimates: &[Measured]) -> Option<Measured> {
     let usable: Vec<Measured> = estimates.iter().copied().filter(|utc| utc.error_ns <= MAX_UTC_ERROR_NS).collect();
     let (low, high) = most_overlapped(&usable)?;
     let holds = |utc: &&Measured| utc.span_ns().0 <= low && utc.span_ns().1 >= high;

@@ -132,7 +132,8 @@ impl Machine {
         let sent_ns = host.raw_ns();
         self.handshakes.offer(nonce, to, sent_ns, self.schedule.round());
         let echo = Echo { nonce: to.nonce, received_ns };
-        Ok(packet::to_text(&self.write(Kind::Reply, nonce, Some(echo), timestamp, sent_ns, host)))
+        let reply = self.packet(Kind::Reply, nonce, Some(echo), timestamp, sent_ns, host);
+        Ok(packet::to_text(&self.seal(&reply)))
     }
 
     /// The content of a header, and whether it is signed.

@@ -2,13 +2,15 @@
 //! without a description here mean; names and units differ: `offset_ns` here is `offset_us` there.
 #![allow(missing_docs, reason = "see above")]
 
-use crate::correction::{Measured, State};
+use crate::correction::{Measured, Reference, State};
 
-use super::{Machine, slews_at};
+use super::Machine;
 use crate::counters::Counters;
 use crate::host::Host;
+use crate::packet::Announcement;
 use crate::peer::{Peer, Process, Route};
 use crate::refused::RefusedSender;
+use crate::tether::Hold;
 
 /// How a member judges a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -87,6 +89,13 @@ pub struct Report {
     pub utc_slew: f64,
     pub os_offset_ns: f64,
     pub utc: Option<Measured>,
+    /// `None` until there is a flock whose time could be compared.
+    pub reference: Option<Reference>,
+    pub hold: Option<Hold>,
+    pub older_members: bool,
+    pub rounds_until_step: Option<u32>,
+    /// The step that this member announces, or has made without having begun its epoch yet.
+    pub announcement: Option<Announcement>,
     pub voters: usize,
     pub quorum: bool,
     pub gate_ns: f64,
@@ -106,7 +115,8 @@ impl Machine {
         let (settings, control, round) = (&self.settings, &self.control, self.schedule.round());
         let (line, latest) = (control.discipline, control.latest.as_ref());
         let time_ns = line.at(raw_ns);
-        let (slew, utc_slew) = slews_at(&line, raw_ns);
+        let (slew, utc_slew) = line.slews_at(raw_ns);
+        let voters = latest.map_or(0, |step| step.outside.len());
         Report {
             state: self.state(),
             joined: control.rule.joined(),
@@ -123,7 +133,12 @@ impl Machine {
             utc_slew,
             os_offset_ns: os.offset_ns(time_ns),
             utc: self.utc.estimate,
-            voters: latest.map_or(0, |step| step.outside.len()),
+            reference: self.tether.reference.filter(|_| voters > 0 || control.guidance.in_force),
+            hold: self.tether.hold,
+            older_members: self.tether.is_beside_older(),
+            rounds_until_step: self.tether.rounds_until_step(),
+            announcement: self.step_under_way(),
+            voters,
             quorum: latest.is_some_and(|step| step.quorum),
             gate_ns: latest.map_or(0.0, |step| step.gate_ns),
             suspects_itself: control.suspects_itself(),
@@ -132,6 +147,12 @@ impl Machine {
             counters: self.counters,
             refused: self.refused.latest(round).copied().collect(),
         }
+    }
+
+    fn step_under_way(&self) -> Option<Announcement> {
+        let awaits_epoch = self.new_epoch.is_some_and(|epoch| epoch.pending_ns().is_some());
+        let made = self.tether.stepping.made.filter(|_| awaits_epoch);
+        self.tether.fields().announcement.or(made.map(|step| Announcement { step, is_agreed: true }))
     }
 
     fn shared_origins(&self) -> usize {

@@ -5,15 +5,29 @@ use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flocktime_core::Timestamp;
 
 use super::{
-    Anchor, Echo, Kind, MAJOR, MAX_SIZE, MAX_TEXT, MINOR, NO_ANCHOR, Packet, Refusal, SIZE, State, TAG_SIZE, check,
+    Anchor, Announcement, Echo, JointStep, Kind, MAJOR, MAX_OLDER_NEAR, MAX_SIZE, MAX_TEXT, MINOR, NO_ANCHOR, Packet,
+    Refusal, SIZE, State, TAG_SIZE, TetherFields, check,
 };
 
 /// Where the key id begins.
 pub(crate) const KEY_ID_AT: usize = 6;
 const MAGIC: [u8; 2] = *b"ft";
+/// The first minor version with [`TetherFields`].
+const TETHER_MINOR: u8 = 2;
+/// Where an announced step begins, and its length.
+const STEP_AT: usize = SIZE - TAG_SIZE;
+const STEP_SIZE: usize = 16;
+
+// Single bits of the flags.
 const SYNCHRONISED_ONCE: u64 = 1;
-/// The position of the anchor's hops in the flags.
+const HAS_STEP: u64 = 1 << 3;
+const IS_ORDERED: u64 = 1 << 4;
+const IS_AGREED: u64 = 1 << 5;
+// The positions of numbers in the flags.
+const OLDER_NEAR: u32 = 1;
 const HOPS: u32 = 8;
+const CONFIRMED_ROUNDS: u32 = 16;
+const MOVES_BACK: u32 = 32;
 const KINDS: [Kind; 3] = [Kind::Request, Kind::Reply, Kind::Note];
 
 /// The bytes of a packet with key id 0 and an empty tag. [`Keyring::seal`](crate::keyring::Keyring::seal) adds both.
@@ -21,11 +35,13 @@ const KINDS: [Kind; 3] = [Kind::Request, Kind::Reply, Kind::Note];
 /// # Errors
 ///
 /// [`Refusal::Malformed`] with the name of a field that is invalid.
-pub fn encode(packet: &Packet) -> Result<[u8; SIZE], Refusal> {
+pub fn encode(packet: &Packet) -> Result<Vec<u8>, Refusal> {
     check(packet)?;
     let anchor = packet.anchor.unwrap_or(Anchor { offset_ns: 0, error_ns: NO_ANCHOR, hops: 0 });
     let echo = packet.echo.unwrap_or(Echo { nonce: 0, received_ns: 0 });
-    let flags = u64::from(packet.synchronised_once) | (u64::from(anchor.hops) << HOPS);
+    let flags =
+        u64::from(packet.synchronised_once) | (u64::from(anchor.hops) << HOPS) | packet.tether.map_or(0, tether_flags);
+    let minor = if packet.tether.is_some() { MINOR } else { TETHER_MINOR - 1 };
     // From byte 8 on.
     let words = [
         packet.node,
@@ -45,13 +61,27 @@ pub fn encode(packet: &Packet) -> Result<[u8; SIZE], Refusal> {
         echo.received_ns,
         flags,
     ];
-    let mut bytes = [0; SIZE];
-    bytes[..6].copy_from_slice(&[MAGIC[0], MAGIC[1], MAJOR, MINOR, packet.kind as u8, packet.state as u8]);
-    for (place, word) in bytes[8..].chunks_exact_mut(8).zip(words) {
-        place.copy_from_slice(&word.to_be_bytes());
+    let mut bytes = Vec::with_capacity(SIZE + STEP_SIZE);
+    bytes.extend([MAGIC[0], MAGIC[1], MAJOR, minor, packet.kind as u8, packet.state as u8, 0, 0]);
+    bytes.extend(words.map(u64::to_be_bytes).as_flattened());
+    bytes.extend(packet.timestamp.to_be_bytes());
+    if let Some(Announcement { step, .. }) = packet.announcement() {
+        bytes.extend([step.at_ns, step.by_ns].map(i64::to_be_bytes).as_flattened());
     }
-    bytes[136..152].copy_from_slice(&packet.timestamp.to_be_bytes());
+    bytes.extend([0; TAG_SIZE]);
     Ok(bytes)
+}
+
+fn tether_flags(fields: TetherFields) -> u64 {
+    let mut flags = u64::from(fields.older_near) << OLDER_NEAR
+        | u64::from(fields.confirmed_rounds) << CONFIRMED_ROUNDS
+        | u64::from(fields.moves_back) << MOVES_BACK;
+    if let Some(Announcement { step, is_agreed }) = fields.announcement {
+        flags |= HAS_STEP;
+        flags |= if step.is_ordered { IS_ORDERED } else { 0 };
+        flags |= if is_agreed { IS_AGREED } else { 0 };
+    }
+    flags
 }
 
 /// The content of a packet, **without a check of its signature**. Bytes from a network go through
@@ -117,6 +147,7 @@ impl<'a> Frame<'a> {
             anchor: (anchor.error_ns != NO_ANCHOR).then_some(anchor),
             echo: (echo.nonce != 0).then_some(echo),
             synchronised_once: flags & SYNCHRONISED_ONCE != 0,
+            tether: self.tether_fields(flags)?,
             timestamp: Timestamp::from_be_bytes(self.field(136)),
         };
         check(&packet)?;
@@ -130,6 +161,27 @@ impl<'a> Frame<'a> {
         Ok(packet)
     }
 
+    fn tether_fields(self, flags: u64) -> Result<Option<TetherFields>, Refusal> {
+        if self.body[3] < TETHER_MINOR {
+            return Ok(None);
+        }
+        let has_step = flags & HAS_STEP != 0;
+        if has_step && self.body.len() < STEP_AT + STEP_SIZE {
+            return Err(Refusal::Malformed { field: "step" });
+        }
+        let announcement = has_step.then(|| {
+            let [at_ns, by_ns] = [STEP_AT, STEP_AT + 8].map(|at| i64::from_be_bytes(self.field(at)));
+            let step = JointStep { at_ns, by_ns, is_ordered: flags & IS_ORDERED != 0 };
+            Announcement { step, is_agreed: flags & IS_AGREED != 0 }
+        });
+        Ok(Some(TetherFields {
+            older_near: (flags >> OLDER_NEAR) as u8 & MAX_OLDER_NEAR,
+            confirmed_rounds: (flags >> CONFIRMED_ROUNDS) as u16,
+            moves_back: (flags >> MOVES_BACK) as u8,
+            announcement,
+        }))
+    }
+
     /// The first members of minor version 0 wrote the error of their clock in place of the OS clock's offset, and an hour if they knew
     /// none. Later ones did not change the version. An error is never negative, and a right clock has none of a minute.
     fn is_offset(self, found: i64) -> bool {
@@ -137,13 +189,13 @@ impl<'a> Frame<'a> {
         self.body[3] > 0 || !(0..=MINUTE_NS).contains(&found) && found != 60 * MINUTE_NS
     }
 
-    /// The bytes of a field of this version, which the body always contains.
+    /// The bytes of a field that the body contains.
     fn field<const N: usize>(self, at: usize) -> [u8; N] {
         core::array::from_fn(|i| self.body[at + i])
     }
 }
 
-/// A packet as text, for headers: base64url without padding, 224 characters for a packet of this version.
+/// A packet as text, for headers: base64url without padding, 224 characters for a packet without a step.
 pub fn to_text(bytes: &[u8]) -> String {
     URL_SAFE_NO_PAD.encode(bytes)
 }

@@ -15,8 +15,8 @@ pub use codec::{decode, encode, from_text, to_text};
 /// The major version of this protocol. Packets of another one are refused.
 pub const MAJOR: u8 = 1;
 /// The minor version of packets written here. Higher ones are accepted, and their additional fields are skipped.
-pub const MINOR: u8 = 1;
-/// The length of a packet of this version, bytes.
+pub const MINOR: u8 = 2;
+/// The length of a packet of this version, bytes. The announcement of a step adds 16.
 pub const SIZE: usize = 168;
 /// The length limit for all minor versions, bytes.
 pub const MAX_SIZE: usize = 256;
@@ -28,8 +28,10 @@ pub const MAX_TEXT: usize = MAX_SIZE.div_ceil(3) * 4 - 2;
 pub const MAX_Y: f64 = 0.001;
 /// The largest size of the phase slew `s`.
 pub const MAX_S: f64 = 0.06;
-/// The largest size of the slew `u` towards UTC.
+/// The largest size of the slew `u` towards the reference.
 pub const MAX_U: f64 = 0.001;
+/// The highest value of [`TetherFields::older_near`]. Three hops reach all of a flock of thousands.
+pub const MAX_OLDER_NEAR: u8 = 3;
 
 /// In the field for the anchor's error: there is no anchor.
 const NO_ANCHOR: u64 = u64::MAX;
@@ -66,6 +68,40 @@ pub struct Echo {
     pub received_ns: u64,
 }
 
+/// A step that all members make together.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct JointStep {
+    /// The flock's time just before the step, nanoseconds since 1970.
+    pub at_ns: i64,
+    /// The size of the step, nanoseconds. A step back is negative.
+    pub by_ns: i64,
+    /// Whether an operator has ordered it.
+    pub is_ordered: bool,
+}
+
+/// A step that the sender supports.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Announcement {
+    /// The step.
+    pub step: JointStep,
+    /// Whether the sender hears that more than two thirds announce it.
+    pub is_agreed: bool,
+}
+
+/// What minor version 2 adds, so that the flock can follow its reference.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TetherFields {
+    /// How near a member of a lower minor version is: [`MAX_OLDER_NEAR`] if the sender hears one, and otherwise one less than the
+    /// highest number that it hears.
+    pub older_near: u8,
+    /// For how many rounds the reference has confirmed the flock's time.
+    pub confirmed_rounds: u16,
+    /// How often an operator has moved the flock back, modulo 256.
+    pub moves_back: u8,
+    /// The step that the sender supports.
+    pub announcement: Option<Announcement>,
+}
+
 /// The content of a packet, except for key id and tag.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Packet {
@@ -91,7 +127,7 @@ pub struct Packet {
     pub y: f64,
     /// The sender's phase slew, from -[`MAX_S`] to [`MAX_S`].
     pub s: f64,
-    /// The sender's slew towards UTC, from -[`MAX_U`] to [`MAX_U`].
+    /// The sender's slew towards the reference, from -[`MAX_U`] to [`MAX_U`].
     pub u: f64,
     /// The sender's OS clock minus its L, nanoseconds.
     pub os_offset_ns: i64,
@@ -101,13 +137,39 @@ pub struct Packet {
     pub anchor: Option<Anchor>,
     /// The receiver's latest packet, if one has arrived.
     pub echo: Option<Echo>,
-    /// Whether the sender has been synchronised in this incarnation. Informative.
+    /// Whether the sender has been synchronised in this incarnation.
     pub synchronised_once: bool,
+    /// `None` in packets of a minor version below 2.
+    pub tether: Option<TetherFields>,
     /// The sender's timestamp of this packet.
     pub timestamp: Timestamp,
 }
 
 impl Packet {
+    pub(crate) fn announcement(&self) -> Option<Announcement> {
+        self.tether?.announcement
+    }
+
+    /// If the packet announces this step: the same packet as it has to be read once the step is made.
+    pub(crate) fn after_step(&self, step: JointStep) -> Option<Self> {
+        let tether = self.tether.filter(|fields| fields.announcement.is_some_and(|each| each.step == step))?;
+        if self.state == State::Monitoring {
+            return None; // it has ordered the step, but does not make it
+        }
+        // The sender's slew went on until the step, and ended there.
+        let slewed_ns = (self.u * step.at_ns.saturating_sub(self.tx_l_ns) as f64) as i64;
+        let moved_ns = step.by_ns.saturating_add(slewed_ns);
+        let moves_back = tether.moves_back.wrapping_add(u8::from(step.by_ns < 0));
+        Some(Self {
+            tx_l_ns: self.tx_l_ns.saturating_add(moved_ns),
+            u: 0.0,
+            os_offset_ns: self.os_offset_ns.saturating_sub(moved_ns),
+            anchor: self.anchor.map(|anchor| Anchor { offset_ns: anchor.offset_ns.saturating_sub(moved_ns), ..anchor }),
+            tether: Some(TetherFields { moves_back, announcement: None, ..tether }),
+            ..*self
+        })
+    }
+
     /// What identifies its sender until the next start: incarnation, node and origin.
     pub(crate) fn ids(&self) -> (u64, u64, u64) {
         (self.incarnation, self.node, self.origin)
@@ -126,6 +188,7 @@ fn check(packet: &Packet) -> Result<(), Refusal> {
         _ if !within(packet.u, MAX_U) => "u",
         Packet { anchor: Some(Anchor { error_ns: NO_ANCHOR, .. }), .. } => "anchor",
         Packet { echo: Some(Echo { nonce: 0, .. }), .. } => "echo",
+        _ if packet.tether.is_some_and(|fields| fields.older_near > MAX_OLDER_NEAR) => "flags",
         _ => return Ok(()),
     };
     Err(Refusal::Malformed { field })

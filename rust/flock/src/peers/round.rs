@@ -1,12 +1,15 @@
 //! What a round does with the peers: it measures their offsets, lets some of them vote, and finds those with a wrong clock.
 
 use std::cmp::Reverse;
+use std::net::SocketAddr;
 
 use crate::correction::{Measured, OsClocks, State, Step, Vote};
 
 use super::Peers;
 use crate::control::Now;
-use crate::peer::Process;
+use crate::packet::{JointStep, TetherFields};
+use crate::partners::Partners;
+use crate::peer::{Process, Route};
 
 /// A peer that is not synchronised moves fast, so it votes only if it was heard within so many rounds.
 const HEARD_ROUNDS_MOVING: u64 = 3;
@@ -38,7 +41,10 @@ const WRONG_NS: f64 = 250e3;
 pub(crate) struct Voter {
     pub(crate) vote: Vote,
     pub(crate) synchronised: bool,
+    /// It has been synchronised at some time.
+    pub(crate) joined: bool,
     pub(crate) utc_slew: f64,
+    pub(crate) tether: Option<TetherFields>,
 }
 
 pub(crate) fn next_suspicion(suspicion: u32, wrong: bool) -> u32 {
@@ -78,6 +84,47 @@ impl Peers {
         }
     }
 
+    /// After a joint step, the packets that announced it are read as if their senders had made it. Their next packets tell if they have.
+    pub(crate) fn stepped(&mut self, step: JointStep) {
+        for process in self.processes_mut() {
+            if let Some(packet) = process.latest.after_step(step) {
+                (process.latest, process.os_offset_ns) = (packet, Some(packet.os_offset_ns));
+            }
+        }
+    }
+
+    /// The peers that correct their clocks and were heard within so many rounds, one for each origin but this member's own.
+    pub(crate) fn steering(&self, own_origin: u64, round: u64, within_rounds: u64) -> Vec<&Process> {
+        let processes = self.list.iter().enumerate().filter_map(|(place, peer)| Some((place, peer.process.as_ref()?)));
+        let steering = processes.filter(|(_, process)| {
+            let is_other_member = process.latest.state != State::Monitoring && process.latest.origin != own_origin;
+            is_other_member && round - process.heard_round <= within_rounds
+        });
+        one_of_each_origin(steering.collect()).into_iter().map(|(_, process)| process).collect()
+    }
+
+    /// The processes that exchange datagrams with this member, with their addresses.
+    fn by_datagram(&self) -> impl Iterator<Item = (SocketAddr, &Process)> {
+        self.list.iter().filter_map(|peer| match (&peer.route, &peer.process) {
+            (Route::Address(address), Some(process)) => Some((*address, process)),
+            _ => None,
+        })
+    }
+
+    /// Whether this member exchanges datagrams with a flock that is synchronised: several members, and more than two thirds of all.
+    pub(crate) fn hears_flock(&self, round: u64) -> bool {
+        let is_member = |process: &Process| process.is_heard(round) && process.is_synchronised();
+        let synchronised = self.by_datagram().filter(|(_, process)| is_member(process)).count();
+        synchronised >= 2 && 3 * synchronised > 2 * self.heard(round).count()
+    }
+
+    /// Whether more than a quarter of the partners that have ever answered are silent, counting this member too.
+    pub(crate) fn has_lost_partners(&self, round: u64, partners: &Partners) -> bool {
+        let known = || self.by_datagram().filter(|&(address, _)| partners.contains_or_lost(address));
+        let silent = known().filter(|(_, process)| !process.is_heard(round)).count();
+        silent > 0 && 4 * silent > known().count() + 1
+    }
+
     /// Chooses the peers that vote in this round: one for each origin, and those that were heard last. If `settled`, this member has
     /// been synchronised for a while and counts only synchronised peers.
     pub(crate) fn choose_voters(&mut self, round: u64, settled: bool) -> Vec<Voter> {
@@ -100,8 +147,9 @@ impl Peers {
         places.into_iter().filter_map(|place| self.list[place].process.as_mut()?.vote()).collect()
     }
 
-    /// Raises the suspicion against peers whose clock or oscillator is wrong. Only a majority can tell.
-    pub(crate) fn suspect(&mut self, step: &Step, round: u64, max_drift_ns: f64) {
+    /// Raises the suspicion against peers whose clock or oscillator is wrong. Only a majority can tell. `os_median_ns` is the median
+    /// of the OS clocks minus the flock's time.
+    pub(crate) fn suspect(&mut self, step: &Step, round: u64, os_median_ns: f64, max_drift_ns: f64) {
         if !step.majority {
             return;
         }
@@ -120,13 +168,23 @@ impl Peers {
             // The error covers two standard errors of the rate. An accusation needs four, so the growth with age counts twice.
             let growth_ns = error_ns - process.filter.least_error_ns().unwrap_or(error_ns);
             let wrong = (ns - step.median_ns).abs() > allowed_ns + error_ns + growth_ns;
-            process.suspicion = next_suspicion(process.suspicion, wrong);
+            // A member that has not joined shows its OS clock, which may be right although the flock is far from it.
+            let is_new = !process.latest.synchronised_once && !process.is_synchronised();
+            let is_with_os_clocks = (ns - step.median_ns - os_median_ns).abs() <= max_drift_ns;
+            process.suspicion = next_suspicion(process.suspicion, wrong && !(is_new && is_with_os_clocks));
         }
     }
 
     /// Raises the suspicion against peers whose OS clock is wrong. `own_ns` is this member's OS clock and `utc` is UTC, both minus its
-    /// disciplined clock.
-    pub(crate) fn suspect_os_clocks(&mut self, step: &Step, own_ns: f64, utc: Option<Measured>, max_drift_ns: f64) {
+    /// disciplined clock. `median_ns` is the median of the OS clocks minus the flock's time.
+    pub(crate) fn suspect_os_clocks(
+        &mut self,
+        step: &Step,
+        own_ns: f64,
+        median_ns: f64,
+        utc: Option<Measured>,
+        max_drift_ns: f64,
+    ) {
         if !step.majority {
             return;
         }
@@ -135,7 +193,7 @@ impl Peers {
         let members = one_of_each_origin(self.measured().collect());
         os_ranges.extend(members.iter().filter_map(|(_, process)| process.os_range_ns(step.median_ns)));
         let utc_ns = utc.map(|utc| utc.ns - step.median_ns);
-        let Some(os_clocks) = OsClocks::new(&os_ranges, utc_ns, max_drift_ns) else { return };
+        let Some(os_clocks) = OsClocks::new(&os_ranges, median_ns, utc_ns, max_drift_ns) else { return };
         for process in self.processes_mut() {
             let Some(range_ns) = process.os_range_ns(step.median_ns) else { continue };
             process.os_suspicion = next_suspicion(process.os_suspicion, os_clocks.is_wrong(range_ns));
@@ -180,7 +238,9 @@ impl Process {
         Some(Voter {
             vote: Vote { offset_ns: ns, error_ns, rate },
             synchronised: self.is_synchronised(),
+            joined: self.latest.synchronised_once,
             utc_slew: self.latest.u,
+            tether: self.latest.tether,
         })
     }
 }

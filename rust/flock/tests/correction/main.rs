@@ -3,6 +3,7 @@
 
 mod filter;
 mod os_clocks;
+mod reference;
 mod state;
 mod step;
 mod utc;

@@ -1,13 +1,15 @@
 //! Which members have a wrong OS clock.
 
-use flocktime_flock::correction::OsClocks;
+use flocktime_flock::correction::{HostClock, OsClocks, Reference};
 use proptest::prelude::*;
 
 const LIMIT_NS: f64 = 5e8;
 
 fn wrong(offsets_ns: &[f64], utc_ns: Option<f64>) -> Vec<usize> {
     let ranges_ns: Vec<_> = offsets_ns.iter().map(|offset_ns| (offset_ns - 1e6, offset_ns + 1e6)).collect();
-    let Some(os_clocks) = OsClocks::new(&ranges_ns, utc_ns, LIMIT_NS) else { return Vec::new() };
+    let host = |(place, &offset_ns)| HostClock { offset_ns, oscillator_ns: place as i64, error_ns: 0.0 };
+    let median_ns = Reference::of_os_clocks(offsets_ns.iter().enumerate().map(host).collect()).os.median_ns;
+    let Some(os_clocks) = OsClocks::new(&ranges_ns, median_ns, utc_ns, LIMIT_NS) else { return Vec::new() };
     (0..offsets_ns.len()).filter(|&place| os_clocks.is_wrong(ranges_ns[place])).collect()
 }
 
@@ -19,6 +21,14 @@ fn a_majority_decides() {
     assert!(wrong(&[0.0, 1e8, -1e8, 2e9], Some(1.9e9)).is_empty());
     assert!(wrong(&[0.0, 1e8, 2e9], None).is_empty());
     assert!(wrong(&[0.0, 1e8, 2e9, 2e9], None).is_empty());
+}
+
+/// OS clocks are judged against each other, wherever the flock's time is. One that agrees with the flock is not accused.
+#[test]
+fn the_flock_need_not_be_near() {
+    assert_eq!(wrong(&[8e8, 8e8, 8e8, 3.6e12], None), [3]);
+    assert_eq!(wrong(&[-120e9, -120e9, -120e9, -118e9], None), [3]);
+    assert!(wrong(&[120e9, 120e9, 120e9, 0.0], None).is_empty());
 }
 
 proptest! {

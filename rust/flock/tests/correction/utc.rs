@@ -1,6 +1,6 @@
-//! The slow layer: estimates of UTC, and the slew towards it.
+//! Estimates of UTC.
 
-use flocktime_flock::correction::{Measured, Tuning, majority_span, utc_step};
+use flocktime_flock::correction::{Measured, agreed_estimate, majority_span};
 use proptest::prelude::*;
 
 proptest! {
@@ -18,22 +18,20 @@ proptest! {
             correct.iter().map(|&(error_ns, share)| estimate(share * error_ns, error_ns)).collect();
         estimates.extend(wrong.iter().take(correct.len() - 1).map(|&(by, error_ns)| estimate(by, error_ns)));
         let largest = correct.iter().map(|&(error, _)| error).fold(0.0, f64::max);
-        let outcome = utc_step(&estimates, &[], 0.0, &Tuning::default());
-        if let Some(estimate) = outcome.estimate {
+        if let Some(estimate) = agreed_estimate(&estimates) {
             let error = (estimate.ns - utc).abs();
-            prop_assert!(error <= 2.0 * largest + 1.0, "{error} ns from UTC, {outcome:?}");
+            prop_assert!(error <= 2.0 * largest + 1.0, "{error} ns from UTC, {estimate:?}");
         }
     }
 
-    /// For all estimates, the slew stays within its limit, and all results are finite.
+    /// For all estimates, the result is finite.
     #[test]
-    fn the_slew_is_limited(estimates in prop::collection::vec((-1e19_f64..1e19, 0.0_f64..1e19), 0..20)) {
+    fn the_estimate_is_finite(estimates in prop::collection::vec((-1e19_f64..1e19, 0.0_f64..1e19), 0..20)) {
         let estimates: Vec<Measured> =
             estimates.into_iter().map(|(ns, error_ns)| Measured { ns, error_ns }).collect();
-        let outcome = utc_step(&estimates, &[], 0.0, &Tuning::default());
-        prop_assert!(outcome.slew.abs() <= 50e-6, "{outcome:?}");
+        let estimate = agreed_estimate(&estimates);
         let valid = |e: Measured| e.ns.is_finite() && (0.0..=1e9).contains(&e.error_ns);
-        prop_assert!(outcome.estimate.is_none_or(valid), "{outcome:?}");
+        prop_assert!(estimate.is_none_or(valid), "{estimate:?}");
     }
 
     /// If more than half of the intervals contain a value, so does their majority span, wherever the others lie.

@@ -9,7 +9,7 @@ use std::rc::Rc;
 use flocktime_core::Timestamp;
 use flocktime_flock::correction::State;
 use flocktime_flock::keyring::Keyring;
-use flocktime_flock::packet::{Echo, Kind, Packet, encode};
+use flocktime_flock::packet::{Echo, Kind, Packet, TetherFields, encode};
 use flocktime_flock::{Counters, Host, Machine, OsTime, PeerReport, Report, Route, Settings};
 
 pub const SECOND: u64 = 1_000_000_000;
@@ -108,7 +108,7 @@ impl Host for TestHost {
 
     fn os(&self) -> OsTime {
         let wall_ns = self.elapsed_ns() + START_NS + self.os_offset_ns.get();
-        OsTime { wall_ns, error_ns: self.os_error_ns.get() }
+        OsTime { wall_ns, error_ns: self.os_error_ns.get(), slept_ns: 0 }
     }
 
     fn random(&self) -> u64 {
@@ -223,7 +223,7 @@ pub fn keyring() -> Keyring {
 pub fn seal(keyring: &Keyring, packet: &Packet) -> Vec<u8> {
     let mut bytes = encode(packet).unwrap();
     keyring.seal(&mut bytes);
-    bytes.to_vec()
+    bytes
 }
 
 /// Offsets of OS clocks, up to 200 ms.
@@ -481,6 +481,7 @@ impl Attacker {
             anchor: None,
             echo: None,
             synchronised_once: true,
+            tether: Some(TetherFields::default()),
             timestamp: Timestamp::from_u128(9 << 64),
         };
         Self { address, keyring: keyring.clone(), packet }

@@ -87,17 +87,19 @@ fn monitoring_members_move_no_clock() {
     assert!(cluster.error_ns(0).abs() < 60 * 60_000, "{} ns", cluster.error_ns(0));
 }
 
-/// The drift limit is the configured one until the flock has settled, then 5 ms or ten times the estimated error, and the
-/// configured one again when all peers are gone.
+/// The drift limit is the configured one until the flock has settled, then `min_drift_ns` or ten times the estimated error, and
+/// the configured one again when all peers are gone.
 #[test]
 fn the_drift_limit_follows_the_error() {
-    let mut cluster = TestCluster::new(&scattered(5), 28, |_, _| {});
+    let mut cluster = TestCluster::new(&scattered(5), 28, |_, settings| settings.min_drift_ns = 5e6);
     cluster.run(5.0);
     assert_eq!(cluster.members[0].machine.guidance().limit_us, None);
     cluster.run(60.0);
     for member in &cluster.members {
         let limit = member.machine.guidance().limit_us.expect("a limit");
-        let wanted = (member.report().error_ns * 10).max(5_000_000) / 1000;
+        let report = member.report();
+        let late_ns = report.reference.expect("a reference").distance_ns as u64;
+        let wanted = (report.error_ns * 10).max(2 * late_ns).max(5_000_000) / 1000;
         assert!((5_000..50_000).contains(&limit) && limit == wanted, "{limit} us");
     }
     for place in 1..5 {

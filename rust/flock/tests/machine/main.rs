@@ -8,5 +8,6 @@ mod faults;
 mod faulty_members;
 mod flocks;
 mod headers;
+mod tether;
 mod traffic;
 mod utc;

@@ -1,6 +1,6 @@
 //! Packets as bytes and as text.
 
-use super::samples::{KINDS, STATES, any_packet, ring, sample};
+use super::samples::{KINDS, STATES, any_packet, of_minor, ring, sample};
 use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{
     Anchor, Echo, Kind, MAX_S, MAX_SIZE, MAX_TEXT, MAX_U, MAX_Y, Packet, Refusal, SIZE, decode, encode, from_text,
@@ -13,7 +13,7 @@ fn malformed(field: &'static str) -> Refusal {
 }
 
 /// The bytes of an ordinary packet with some changed.
-fn with(at: usize, bytes: &[u8]) -> [u8; SIZE] {
+fn with(at: usize, bytes: &[u8]) -> Vec<u8> {
     let mut packet = encode(&sample(Kind::Request)).unwrap();
     packet[at..at + bytes.len()].copy_from_slice(bytes);
     packet
@@ -53,7 +53,8 @@ proptest! {
         prop_assert_eq!(decode(&bytes), Ok(packet));
         keyring.seal(&mut bytes);
         let text = to_text(&bytes);
-        prop_assert_eq!(text.len(), 224);
+        let has_step = packet.tether.is_some_and(|fields| fields.announcement.is_some());
+        prop_assert_eq!(text.len(), if has_step { 246 } else { 224 });
         let mut buffer = [0; MAX_SIZE];
         let bytes = from_text(&text, &mut buffer).unwrap();
         prop_assert_eq!(keyring.open(bytes), Ok((packet, if keyed { 7 } else { 0 })));
@@ -97,11 +98,11 @@ fn valid_lengths() {
     let packet = sample(Kind::Note);
     for minor in 0..=255 {
         for length in 0..=400 {
-            let mut bytes = encode(&packet).unwrap().to_vec();
+            let mut bytes = encode(&packet).unwrap();
             bytes[3] = minor;
             bytes.resize(length, 0xa5);
             let valid = length == SIZE || minor > 0 && (SIZE..=MAX_SIZE).contains(&length);
-            let expected = if valid { Ok(packet) } else { Err(Refusal::Length) };
+            let expected = if valid { Ok(of_minor(packet, minor)) } else { Err(Refusal::Length) };
             assert_eq!(decode(&bytes), expected, "minor {minor}, {length} bytes");
         }
     }
@@ -173,7 +174,7 @@ fn rates_are_limited() {
         };
         for valid in [bound, -bound, 0.0, -0.0, f64::MIN_POSITIVE, f64::from_bits(1)] {
             let (encoded, bytes, packet) = check(valid);
-            assert_eq!((encoded, decode(&bytes)), (Ok(bytes), Ok(packet)), "{field} = {valid}");
+            assert_eq!((encoded, decode(&bytes)), (Ok(bytes.clone()), Ok(packet)), "{field} = {valid}");
         }
         let signalling = f64::from_bits(0x7ff0_0000_0000_0001);
         for invalid in

@@ -1,12 +1,12 @@
 //! Keys and signatures.
 
-use super::samples::{KINDS, any_packet, ring, sample};
+use super::samples::{KINDS, any_packet, of_minor, ring, sample};
 use flocktime_flock::keyring::{Keyring, MAX_KEYS, MAX_SECRET, MIN_SECRET};
 use flocktime_flock::packet::{Kind, MAX_SIZE, Refusal, SIZE, decode, encode};
 use proptest::prelude::*;
 
 /// An ordinary packet, signed.
-fn signed(keyring: &Keyring, kind: Kind) -> [u8; SIZE] {
+fn signed(keyring: &Keyring, kind: Kind) -> Vec<u8> {
     let mut bytes = encode(&sample(kind)).unwrap();
     keyring.seal(&mut bytes);
     bytes
@@ -80,13 +80,13 @@ fn other_lengths_are_refused() {
 #[test]
 fn higher_minor_versions_are_accepted() {
     let keyring = ring(&[5]);
-    let check = |bytes: &[u8]| assert_eq!(keyring.open(bytes), Ok((sample(Kind::Note), 5)));
+    let check = |bytes: &[u8]| assert_eq!(keyring.open(bytes), Ok((of_minor(sample(Kind::Note), bytes[3]), 5)));
     check(&appended::<SIZE>(&keyring, 1));
     check(&appended::<169>(&keyring, 1));
     check(&appended::<216>(&keyring, 2));
     check(&appended::<MAX_SIZE>(&keyring, 255));
     let open = Keyring::default();
-    assert_eq!(open.open(&appended::<200>(&open, 3)).map(|(packet, _)| packet), Ok(sample(Kind::Note)));
+    assert_eq!(open.open(&appended::<200>(&open, 3)).map(|(packet, _)| packet), Ok(of_minor(sample(Kind::Note), 3)));
 }
 
 proptest! {
@@ -100,7 +100,7 @@ proptest! {
         let keyring = ring(&[9, 10]);
         let mut good = encode(&packet).unwrap();
         keyring.seal(&mut good);
-        let mut bytes = good;
+        let mut bytes = good.clone();
         for (at, change) in changes {
             bytes[at] ^= change;
         }

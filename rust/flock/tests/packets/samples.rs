@@ -2,7 +2,9 @@
 
 use flocktime_core::Timestamp;
 use flocktime_flock::keyring::Keyring;
-use flocktime_flock::packet::{Anchor, Echo, Kind, MAX_S, MAX_U, MAX_Y, Packet, State};
+use flocktime_flock::packet::{
+    Anchor, Announcement, Echo, JointStep, Kind, MAX_OLDER_NEAR, MAX_S, MAX_U, MAX_Y, Packet, State, TetherFields,
+};
 use proptest::prelude::*;
 
 pub(crate) const KINDS: [Kind; 3] = [Kind::Request, Kind::Reply, Kind::Note];
@@ -29,7 +31,20 @@ pub(crate) fn sample(kind: Kind) -> Packet {
         anchor: Some(Anchor { offset_ns: -1_250_000, error_ns: 2_000_000, hops: 0 }),
         echo: Some(Echo { nonce: 0x1020_3040_5060_7080, received_ns: 123_456_700_000 }),
         synchronised_once: true,
+        tether: None,
         timestamp: Timestamp::new(1_795_399_074_123_456, 7, 0x0123_4567_89ab, 3).expect("fields that fit"),
+    }
+}
+
+prop_compose! {
+    fn tether_fields()(
+        (older_near, confirmed_rounds, moves_back) in (0..=MAX_OLDER_NEAR, any::<u16>(), any::<u8>()),
+        step in prop::option::of(any::<(i64, i64, bool, bool)>()),
+    ) -> TetherFields {
+        let announcement = step.map(|(at_ns, by_ns, is_ordered, is_agreed)| {
+            Announcement { step: JointStep { at_ns, by_ns, is_ordered }, is_agreed }
+        });
+        TetherFields { older_near, confirmed_rounds, moves_back, announcement }
     }
 }
 
@@ -44,6 +59,7 @@ prop_compose! {
         (y, s, u) in (-MAX_Y..=MAX_Y, -MAX_S..=MAX_S, -MAX_U..=MAX_U),
         anchor in prop::option::of((any::<i64>(), 0..u64::MAX, any::<u8>())),
         echo in prop::option::of((1_u64.., any::<u64>())),
+        tether in prop::option::of(tether_fields()),
         (synchronised_once, timestamp) in (any::<bool>(), any::<u128>()),
     ) -> Packet {
         Packet {
@@ -51,6 +67,7 @@ prop_compose! {
             anchor: anchor.map(|(offset_ns, error_ns, hops)| Anchor { offset_ns, error_ns, hops }),
             echo: echo.map(|(nonce, received_ns)| Echo { nonce, received_ns }),
             synchronised_once,
+            tether,
             timestamp: Timestamp::from_u128(timestamp),
         }
     }
@@ -60,4 +77,9 @@ prop_compose! {
 pub(crate) fn ring(ids: &[u16]) -> Keyring {
     let keys: Vec<_> = ids.iter().map(|&id| (id, [id as u8; 32])).collect();
     Keyring::new(&keys).expect("good keys")
+}
+
+/// How a packet without the fields of minor version 2 is read if it claims this minor version.
+pub(crate) fn of_minor(packet: Packet, minor: u8) -> Packet {
+    Packet { tether: (minor >= 2).then(TetherFields::default), ..packet }
 }

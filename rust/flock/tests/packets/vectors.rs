@@ -10,7 +10,9 @@ use base64::Engine;
 use base64::engine::general_purpose::URL_SAFE_NO_PAD;
 use flocktime_core::Timestamp;
 use flocktime_flock::keyring::Keyring;
-use flocktime_flock::packet::{Anchor, Echo, MAX_SIZE, Packet, Refusal, SIZE, encode, from_text, to_text};
+use flocktime_flock::packet::{
+    Anchor, Announcement, Echo, JointStep, MAX_SIZE, Packet, Refusal, SIZE, TetherFields, encode, from_text, to_text,
+};
 
 type Row = HashMap<String, String>;
 
@@ -104,9 +106,21 @@ fn check_fields(row: &Row, packet: &Packet) {
         }),
         echo: pair(row, "echo_nonce", "echo_received_ns").map(|(nonce, received_ns)| Echo { nonce, received_ns }),
         synchronised_once: number::<u64>(row, "flags") & 1 == 1,
+        tether: (number::<u8>(row, "minor") >= 2).then(|| tether_fields(row)),
         timestamp: Timestamp::from_hex(&row["stamp"]).expect("a timestamp"),
     };
     assert_eq!(*packet, expected, "{row:?}");
+}
+
+fn tether_fields(row: &Row) -> TetherFields {
+    let flags: u64 = number(row, "flags");
+    let announcement = pair(row, "step_at_ns", "step_by_ns").map(|(at_ns, by_ns)| Announcement {
+        step: JointStep { at_ns, by_ns, is_ordered: flags & 16 != 0 },
+        is_agreed: flags & 32 != 0,
+    });
+    let (older_near, confirmed_rounds, moves_back) =
+        ((flags >> 1) as u8 & 3, (flags >> 16) as u16, (flags >> 32) as u8);
+    TetherFields { older_near, confirmed_rounds, moves_back, announcement }
 }
 
 /// Each row is decoded or refused as stated, and packets of this version are encoded to the same bytes.
@@ -124,7 +138,8 @@ fn every_row() {
         assert_eq!(to_text(&bytes), row["text"]);
         assert_eq!(from_text(&row["text"], &mut [0; MAX_SIZE]), Ok(bytes.as_slice()));
         assert_eq!(keyring.open(&bytes).map(|(_, key_id)| key_id), Ok(number(&row, "key_id")));
-        if bytes.len() == SIZE && number::<u64>(&row, "flags") <= 1 {
+        let is_plain = bytes.len() == SIZE && number::<u64>(&row, "flags") <= 1;
+        if is_plain || row.contains_key("step_at_ns") {
             let mut again = encode(&packet).unwrap();
             again[3] = number(&row, "minor");
             keyring.seal(&mut again);

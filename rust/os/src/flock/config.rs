@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use flocktime_core::{TimeSource, Timestamp};
-use flocktime_flock::{HeaderRefusal, Settings};
+use flocktime_flock::{HeaderRefusal, OrderRefusal, Settings};
 
 use super::transitions::Status;
 
@@ -51,4 +51,6 @@ pub enum MemberError {
     ReceiverName(usize),
     /// A header was refused.
     Header(HeaderRefusal),
+    /// The flock cannot be moved to its reference.
+    Order(OrderRefusal),
 }

@@ -15,7 +15,7 @@ use flocktime_flock::packet::MAX_SIZE;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
 use super::datagram_socket::Local;
-use super::host::arrival_ns;
+use super::host::{arrival_ns, slept_ns};
 use super::publishing::PagePublisher;
 use super::report::add;
 use super::shared::{Core, Shared};
@@ -79,20 +79,25 @@ impl Driver {
         Ok(())
     }
 
-    /// Asks the kernel once a round for the error bound of its clock, before the machine is locked.
+    /// Asks the kernel once a round for the error bound of its clock and for the time that it has slept, before the machine is locked.
     fn refresh(&mut self) {
-        if !self.shared.detects_anchor || self.refreshed.is_some_and(|at| at.elapsed() < self.round) {
+        if self.refreshed.is_some_and(|at| at.elapsed() < self.round) {
             return;
         }
         self.refreshed = Some(Instant::now());
+        let error_ns = self.shared.detects_anchor.then(|| self.kernel_error_ns()).flatten();
+        let slept_ns = slept_ns();
+        if let Ok(mut core) = self.shared.core() {
+            (core.host.error_ns, core.host.slept_ns) = (error_ns, slept_ns);
+        }
+    }
+
+    fn kernel_error_ns(&self) -> Option<u64> {
         // The machine may use the bound until it is two rounds old.
         let old_ns = u64::try_from(self.round.as_nanos()).unwrap_or(u64::MAX).saturating_mul(2);
         let bound = kernel_clock::read().and_then(|clock| clock.reading.bound);
         self.shared.io.kernel_clock_refused.store(kernel_clock::is_refused(), Ordering::Relaxed);
-        let error_ns = bound.map(|bound| grown(bound.error_ns, old_ns, KERNEL_DRIFT_PPB));
-        if let Ok(mut core) = self.shared.core() {
-            core.host.error_ns = error_ns;
-        }
+        bound.map(|bound| grown(bound.error_ns, old_ns, KERNEL_DRIFT_PPB))
     }
 
     /// Tells the machine the addresses of the peers if they have changed.

@@ -10,6 +10,7 @@ use std::time::Duration;
 use flocktime_core::{OsSource, Steering, fork};
 use flocktime_flock::correction::Measured;
 use flocktime_flock::keyring::Keyring;
+use flocktime_flock::packet::JointStep;
 use flocktime_flock::{AcceptedHeader, AnchorPolicy, Machine};
 
 use super::config::{FlockClock, MemberConfig, MemberError};
@@ -183,6 +184,18 @@ impl Member {
     /// As [`Member::reply_header`].
     pub fn transit(&self, text: &str) -> Result<Option<Measured>, MemberError> {
         self.shared.running()?.machine.transit(text).map_err(MemberError::Header)
+    }
+
+    /// The joint step that moves the flock to its reference. Unless this is a `dry_run`, the member announces it as an operator's order.
+    ///
+    /// # Errors
+    ///
+    /// [`MemberError::Order`] or [`MemberError::Unavailable`].
+    pub fn order_step(&self, dry_run: bool) -> Result<JointStep, MemberError> {
+        let mut core = self.shared.running()?;
+        let Core { machine, host } = &mut *core;
+        let step = if dry_run { machine.plan_step(host) } else { machine.order_step(host) };
+        step.map_err(MemberError::Order)
     }
 
     /// The transitions after the one with this serial number, oldest first. If there are none, this waits for one, at most for

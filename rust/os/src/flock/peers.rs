@@ -15,6 +15,12 @@ use crate::threads::spawn_quietly;
 const MAX_NAMES: usize = 256;
 /// The longest host name in the domain name system.
 const MAX_HOST: usize = 253;
+/// With fewer addresses, a member cannot hear three others, because one address may be its own.
+const MIN_ADDRESSES: usize = 4;
+/// How soon names are resolved again while the list of peers is incomplete. The pause then doubles.
+const FIRST_RETRY: Duration = Duration::from_millis(250);
+/// The longest pause while a name has never had an address.
+const UNRESOLVED_RETRY: Duration = Duration::from_secs(2);
 
 /// A host name and a port, and what the resolver has said about them.
 #[derive(Clone, Debug)]
@@ -45,6 +51,16 @@ impl PeerList {
         }
         check_count("names among the peers", list.names.len(), MAX_NAMES)?;
         Ok(list)
+    }
+
+    /// The longest pause before the names are resolved again, if the list is incomplete. That is usual while the pods of a service
+    /// start: its name appears late, and with one address after the other.
+    fn longest_retry(&self, every: Duration) -> Option<Duration> {
+        let counts = || self.names.iter().map(|name| name.report.addresses.len());
+        if counts().any(|count| count == 0) {
+            return Some(UNRESOLVED_RETRY.min(every));
+        }
+        (self.addresses.len() + counts().sum::<usize>() < MIN_ADDRESSES).then_some(every)
     }
 }
 
@@ -171,6 +187,7 @@ impl Directory {
     }
 
     fn resolve(&self) {
+        let mut retry = FIRST_RETRY;
         while let Some((list, names)) = self.to_resolve() {
             for (index, name) in names.iter().enumerate() {
                 if !self.record(list, index, look_up(name)) {
@@ -178,8 +195,14 @@ impl Directory {
                 }
             }
             let state = self.lock();
+            let pause = state.peers.longest_retry(self.every).map_or(self.every, |longest| retry.min(longest));
+            retry = 2 * pause;
             let same = |state: &mut State| state.list == list && !state.closed;
-            drop(self.changed.wait_timeout_while(state, self.every, same));
+            let (state, _) =
+                self.changed.wait_timeout_while(state, pause, same).unwrap_or_else(PoisonError::into_inner);
+            if state.list != list {
+                retry = FIRST_RETRY;
+            }
         }
     }
 

@@ -233,7 +233,7 @@ impl GuidanceSource for PageSteering {
         }
         let (found, limit_us) = match record.map(|record| (record.guidance, record.following(raw_ns))) {
             Some((guidance, Following::Synchronised | Following::Stale)) => {
-                (Ok(Some((guidance, raw_ns))), guidance.limit_us)
+                (Ok(Some((guidance, raw_ns))), Some(guidance.limit_word()))
             }
             Some((guidance, Following::Waiting)) if guidance.refuse => (Err(SourceFailed::NotReady), None),
             // The member has left. Its time continues, but it no longer vouches for an error bound or a drift limit.

@@ -17,6 +17,10 @@ impl Engine<'_> {
             let computer = &mut self.computers[at as usize];
             match &fault.kind {
                 Kind::OsSet { offset_s } => computer.set_os_clock(now_ns, ns(*offset_s)),
+                Kind::OsShift { offset_s } => computer.os_error.add(now_ns, ns(*offset_s), 0.0),
+                Kind::OsSlew { ppm } => computer.os_error.add(now_ns, 0, *ppm),
+                Kind::Sleep { for_s } => computer.sleep(now_ns, ns(*for_s)),
+                Kind::Move => self.order_step(at),
                 Kind::Rate { ppm } => computer.oscillator.set_added_rate(now_ns, *ppm),
                 Kind::Pause => computer.paused_until_ns = fault.to_s.map_or(i64::MAX, ns),
                 Kind::Restart => computer.process = None,
@@ -29,6 +33,14 @@ impl Engine<'_> {
             Kind::CrashLoop { every_s, .. } => self.queue.push(now_ns + ns(every_s), Event::FaultRepeats(number, 0)),
             _ => {}
         }
+    }
+
+    /// An operator orders this member to move the flock.
+    fn order_step(&mut self, at: u32) {
+        self.enter_now(at);
+        let process = self.computers[at as usize].process.as_deref_mut();
+        let is_ordered = process.is_some_and(|process| process.machine.order_step(&process.environment).is_ok());
+        self.observer.totals.orders_refused += u64::from(!is_ordered);
     }
 
     pub(super) fn repeat_fault(&mut self, number: u32, count: u32) {
@@ -68,6 +80,8 @@ impl Engine<'_> {
             let computer = &mut self.computers[at as usize];
             match fault.kind {
                 Kind::Restart => self.boot(at, false),
+                Kind::OsShift { offset_s } => computer.os_error.add(now_ns, -ns(offset_s), 0.0),
+                Kind::OsSlew { ppm } => computer.os_error.add(now_ns, 0, -ppm),
                 Kind::Rate { .. } => computer.oscillator.set_added_rate(now_ns, 0.0),
                 Kind::OsSet { .. } => computer.set_os_clock(now_ns, 0),
                 _ => computer.wrong_times = computer.wrong_times.filter(|&fault| fault != number),

@@ -8,20 +8,23 @@ use crate::network::Delay;
 use crate::synchronous::Synchronous;
 
 const MAX_SAMPLES: f64 = 100_000.0;
+/// Five weeks.
+const MAX_SECONDS: f64 = 3_000_000.0;
 const MAX_LIST: f64 = 1_000.0;
 
 /// The lowest and the highest value of the numbers with these names.
-const LIMITS: [(f64, f64, &[&str]); 15] = [
+const LIMITS: [(f64, f64, &[&str]); 16] = [
     (1.0, 20_000.0, &["nodes"]),
-    (1.0, 100_000.0, &["seconds"]),
+    (1.0, MAX_SECONDS, &["seconds"]),
+    (0.0, MAX_SECONDS, &["from_s", "to_s", "for_s"]),
     (1e-3, 100_000.0, &["sample_every_s"]),
-    (0.1, 100_000.0, &["every_s", "period_s"]),
+    (0.1, 100_000.0, &["every_s", "period_s", "poll_s"]),
     (0.0, 1.0, &["loss", "duplication", "damage", "share", "spike_share"]),
     (0.0, 1e8, &["asymmetry_us", "base_us", "mean_us", "spike_us", "offset_sd_ms"]),
     (1.0, 64.0, &["fanout"]),
     (1.0, 4096.0, &["view"]),
-    (1e-3, 1e12, &["max_drift_ms"]),
-    (-1e5, 1e5, &["ppm", "by_s"]),
+    (1e-3, 1e12, &["max_drift_ms", "min_drift_ms"]),
+    (-1e5, 1e5, &["ppm", "by_s", "rate_mean_ppm"]),
     (-2e9, 2e9, &["offset_s"]),
     (-2e12, 2e12, &["offset_ms"]),
     (-1e3, 1e3, &["of_gate", "of_limit"]),

@@ -36,7 +36,11 @@ impl Host for Readings {
     }
 
     fn os(&self) -> OsTime {
-        OsTime { wall_ns: self.raw_ns.wrapping_add_signed(self.os_lead_ns) as i64, error_ns: self.os_error_ns }
+        OsTime {
+            wall_ns: self.raw_ns.wrapping_add_signed(self.os_lead_ns) as i64,
+            error_ns: self.os_error_ns,
+            slept_ns: 0,
+        }
     }
 
     fn random(&self) -> u64 {

@@ -19,7 +19,7 @@ pub fn record() -> String {
     let mut world = World::new(1);
     let clocks = [settings, few, steps, runaway, cut_off, freeze, oscillator_back, anchors, liars, any_numbers];
     let packets = [itself, churn, junk, strangers, headers, impostor, in_flight, key_rotation, epochs, full_table];
-    for scenario in clocks.iter().chain(&packets) {
+    for scenario in clocks.iter().chain(&packets).chain(&[late_start as fn(&mut World)]) {
         scenario(&mut world);
         world.report();
     }
@@ -44,6 +44,17 @@ fn settings(world: &mut World) {
     world.run(16.0);
     world.members[5].refuses = false;
     world.run(10.0);
+}
+
+/// Two hosts start late and are set right, and their members step together.
+fn late_start(world: &mut World) {
+    world.scenario("late start", &["fanout=1"; 2]);
+    world.run(30.0);
+    world.fault("OS clock steps ahead");
+    for place in 0..2 {
+        world.shift(place, 0, HOUR_NS);
+    }
+    world.run(100.0);
 }
 
 /// One to three members: without a quorum, or with hardly one. One is an hour behind, another ten hours ahead.

@@ -1,0 +1,259 @@
+//! [`Tether`]: keeps the flock's time with real time.
+//!
+//! # The model
+//!
+//! Members agree with each other on the basis of their oscillators, which nothing corrects. So the flock as a whole drifts from real
+//! time at the mean rate error of its oscillators, tens of ppm. Noise on the network adds to that rate, and a machine that sleeps
+//! loses all of that time. No member can see this by comparing disciplined clocks. But each packet also says where the sender's
+//! OS clock is, and a time service usually keeps OS clocks within milliseconds of UTC.
+//!
+//! So each member finds a [`Reference`] in each round: the anchors' estimate of UTC, or else the middle third of the hosts' OS clocks.
+//! The reference is a thousand times noisier than the agreement between members, and differs from member to member. It may also be
+//! wrong on all hosts at once, because one time server can set them all. Three mechanisms follow from that:
+//!
+//! 1. **A shared slew** removes the distance (`correction/slew.rs`). It asks for 1 % of the distance in a round, at most 500 ppm,
+//!    which is also the limit of the kernel's own slew. A wrong reference costs at most 1.8 s an hour, and that can be undone.
+//! 2. **A frequency-locked loop** moves the part of the slew that does not shorten the distance into the rate correction. That part is
+//!    the common error of the oscillators. Without the loop, the flock would stay 4 ms from its reference at 35 ppm. An integral of
+//!    the distance would wind up during a long slew.
+//! 3. **A joint step** removes a distance that a slew would need hours for (`tether/stepping.rs`). All members step at the same
+//!    instant by the same amount, so the skew stays. A step forward cannot be undone without a new epoch, so the flock makes it
+//!    by itself only on strong evidence (`tether/lateness.rs`). Only an operator moves the flock back (`tether/new_epoch.rs`).
+//!
+//! A member that has reason to doubt its reference *holds* (`tether/trust.rs`): it goes on to where it last saw the reference, as
+//! the other members do, and then keeps its rate. `tether/catching_up.rs` has the jumps of single members.
+//!
+//! All waiting times are in rounds. The durations in comments are for rounds of one second.
+//!
+//! # Assumptions
+//!
+//! - Fewer than a third of the hosts have a wrong OS clock or lie about it. HAZARD: a wrong majority moves the flock by the slew.
+//!   If all hosts are ahead for longer than the flock waits, it steps there.
+//! - OS clocks steer the flock, but prove nothing about UTC. Error bounds come from anchors alone (`utc.rs`).
+
+mod catching_up;
+mod lateness;
+mod new_epoch;
+mod stepping;
+mod trust;
+
+use crate::control::{Decision, Steer};
+use crate::correction::{Reference, State, median, shared_slew, sorted};
+use crate::host::OsTime;
+use crate::packet::{JointStep, MAX_OLDER_NEAR, TetherFields};
+use crate::partners::Partners;
+use crate::peer::{HEARD_ROUNDS, Process};
+use crate::peers::{Peers, Voter};
+use crate::settings::Settings;
+use crate::utc::Utc;
+use lateness::Lateness;
+pub(crate) use new_epoch::NewEpoch;
+pub use stepping::OrderRefusal;
+use stepping::Stepping;
+pub use trust::Hold;
+use trust::Trust;
+
+/// The share of a lasting slew that a round moves into the rate correction. It is below a third of the slew's gain, so that the
+/// loop does not oscillate. The flock then knows its rate after a quarter of an hour.
+const RATE_GAIN: f64 = 0.003;
+/// The rate error is averaged over so many rounds, because OS clocks move in steps when their time service polls.
+const RATE_ERROR_ROUNDS: f64 = 30.0;
+/// The OS clock of a silent peer counts for so many rounds. A member then notices a partition before its reference changes, so both
+/// sides hold with the same target.
+const OS_CLOCK_ROUNDS: u64 = 2 * HEARD_ROUNDS;
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Tether {
+    /// As of the latest round, also if this member does not follow it.
+    pub(crate) reference: Option<Reference>,
+    /// Why this member does not follow the reference.
+    pub(crate) hold: Option<Hold>,
+    /// The flock's time minus this member's disciplined clock in the latest round, nanoseconds.
+    flock_ns: f64,
+    /// The distance that the slew is removing, nanoseconds, and the oscillator's reading when that was the distance.
+    target_ns: f64,
+    target_h_ns: u64,
+    slew: f64,
+    /// How much faster the reference runs than the oscillator with its rate correction.
+    rate_error: f64,
+    /// See [`TetherFields`].
+    older_near: u8,
+    moves_back: u8,
+    trust: Trust,
+    lateness: Lateness,
+    pub(crate) stepping: Stepping,
+}
+
+/// What a member knows in a round.
+#[derive(Clone, Copy)]
+pub(crate) struct Round<'a> {
+    pub(crate) number: u64,
+    pub(crate) settings: &'a Settings,
+    pub(crate) peers: &'a Peers,
+    pub(crate) partners: &'a Partners,
+    pub(crate) voters: &'a [Voter],
+    pub(crate) utc: &'a Utc,
+    pub(crate) os: &'a OsTime,
+    pub(crate) state: State,
+    /// Whether this member's clock follows the flock.
+    pub(crate) joined: bool,
+}
+
+impl Tether {
+    /// Ends a round: finds the reference and the slew, and adds to the rate and the jump of the decision.
+    ///
+    /// Returns the size of a joint step that this member has missed and makes up for now, nanoseconds.
+    pub(crate) fn update(&mut self, round: Round<'_>, decision: &mut Decision) -> Option<i64> {
+        let members = round.peers.steering(round.settings.origin, round.number, HEARD_ROUNDS);
+        self.flock_ns = flock_ns(round, decision);
+        let reference = self.find_reference(round, decision);
+        self.reference = Some(reference);
+        self.older_near = older_near(round);
+        let now_ns = decision.now.l_ns.saturating_add(self.flock_ns as i64);
+        self.hold = self.trust.judge(round, &reference, members.len() + 1, now_ns);
+        let own_os_ns = round.os.offset_ns(now_ns);
+        self.lateness.update(round, &reference, self.hold, self.trust.is_steady(), own_os_ns);
+        self.steer(round, &reference, decision);
+        let evidence = self.evidence(round.settings, now_ns, &reference);
+        self.stepping.agree(round, &evidence);
+        self.catch_up(round, &members, &reference, decision)
+    }
+
+    fn find_reference(&self, round: Round<'_>, decision: &Decision) -> Reference {
+        let members = round.peers.steering(round.settings.origin, round.number, OS_CLOCK_ROUNDS);
+        let round_ns = round.settings.tuning.round_ns;
+        let mut clocks: Vec<_> =
+            members.iter().filter_map(|member| member.host_clock(decision.now, round_ns, self.flock_ns)).collect();
+        if round.settings.steer || clocks.is_empty() {
+            clocks.push(round.os.host_clock(decision.now, self.flock_ns));
+        }
+        let reference = Reference::of_os_clocks(clocks);
+        if !round.utc.hears_anchors {
+            return reference;
+        }
+        reference.with_anchors(round.utc.estimate.map(|utc| utc.ns - self.flock_ns))
+    }
+
+    /// Calculates the slew, and learns the rate from it.
+    fn steer(&mut self, round: Round<'_>, reference: &Reference, decision: &mut Decision) {
+        let tuning = &round.settings.tuning;
+        let elapsed_ns = decision.now.h_ns.saturating_sub(self.target_h_ns).max(1) as f64;
+        let expected_ns = self.target_ns - self.slew * elapsed_ns;
+        let follows = round.joined && self.hold.is_none();
+        if follows {
+            // A step of the OS clocks is not a rate, so what one round can add is limited.
+            let fastest = 2.0 * tuning.utc_max;
+            let measured = ((reference.distance_ns - expected_ns) / elapsed_ns).clamp(-fastest, fastest);
+            self.rate_error += (measured - self.rate_error) / RATE_ERROR_ROUNDS;
+            self.target_ns = reference.distance_ns;
+        } else {
+            let has_arrived = expected_ns * self.target_ns <= 0.0;
+            self.target_ns = if has_arrived { 0.0 } else { expected_ns };
+        }
+        self.target_h_ns = decision.now.h_ns;
+
+        let neighbours: Vec<f64> = round.voters.iter().map(|voter| voter.utc_slew).collect();
+        self.slew = shared_slew(self.target_ns, &neighbours, self.slew, self.older_near > 0, tuning);
+        if follows {
+            // Only what the flock slews together counts. So a member whose reference differs cannot pull the common rate.
+            let lasting = self.rate_error.clamp(self.slew.min(0.0), self.slew.max(0.0));
+            decision.step.rate = (decision.step.rate + RATE_GAIN * lasting).clamp(-tuning.rate_max, tuning.rate_max);
+        }
+    }
+
+    /// Lets this member jump to a time that the votes alone do not justify.
+    fn catch_up(
+        &mut self,
+        round: Round<'_>,
+        members: &[&Process],
+        reference: &Reference,
+        decision: &mut Decision,
+    ) -> Option<i64> {
+        self.moves_back = catching_up::moves_back(members, self.moves_back);
+        let jump_ns = if round.joined {
+            catching_up::after_missed_step(members, reference, self.flock_ns, self.moves_back)
+        } else {
+            catching_up::before_joining(round, decision, reference, self.flock_ns)
+        }?;
+        (decision.step.jump_ns, decision.step.slew) = (jump_ns, 0.0);
+        if !round.joined {
+            return None;
+        }
+        self.stepped(jump_ns as i64);
+        Some(jump_ns as i64)
+    }
+
+    fn evidence<'a>(&self, settings: &'a Settings, now_ns: i64, reference: &'a Reference) -> stepping::Evidence<'a> {
+        stepping::Evidence {
+            settings,
+            reference,
+            now_ns,
+            slew: self.slew,
+            beside_older: self.older_near > 0,
+            readiness: self.lateness.readiness(),
+        }
+    }
+
+    /// The step that an operator's order would announce, if this member's disciplined clock shows `l_ns` now.
+    pub(crate) fn plan_order(&self, settings: &Settings, l_ns: i64) -> Result<JointStep, OrderRefusal> {
+        let reference = self.reference.as_ref().ok_or(OrderRefusal::NotSynchronised)?;
+        self.evidence(settings, l_ns.saturating_add(self.flock_ns as i64), reference).order()
+    }
+
+    /// Notes that this member has made a joint step. All members also stop their slew at that instant, which causes no skew.
+    /// Otherwise they would brake for four minutes, and overshoot by 60 ms.
+    pub(crate) fn stepped(&mut self, by_ns: i64) {
+        (self.target_ns, self.slew, self.rate_error) = (0.0, 0.0, 0.0);
+        self.moves_back = self.moves_back.wrapping_add(u8::from(by_ns < 0));
+        self.stepping.withdraw();
+    }
+
+    /// The tether's part in the correction of a round.
+    pub(crate) fn steer_by(&self) -> Steer {
+        Steer { slew: self.slew, late_ns: self.target_ns, step_ns: self.stepping.imminent_ns() }
+    }
+
+    /// The median of the OS clocks minus the flock's time, nanoseconds.
+    pub(crate) fn os_median_ns(&self) -> f64 {
+        self.reference.map_or(0.0, |reference| reference.os.median_ns)
+    }
+
+    /// Whether a member of an earlier version is near, so that the flock slews slowly and does not step.
+    pub(crate) fn is_beside_older(&self) -> bool {
+        self.older_near > 0
+    }
+
+    /// In how many rounds this member proposes a step, if the flock stays as late as it is.
+    pub(crate) fn rounds_until_step(&self) -> Option<u32> {
+        self.lateness.rounds_left().filter(|_| !self.is_beside_older())
+    }
+
+    /// What this member tells its peers.
+    pub(crate) fn fields(&self) -> TetherFields {
+        TetherFields {
+            older_near: self.older_near,
+            confirmed_rounds: self.lateness.confirmed_rounds,
+            moves_back: self.moves_back,
+            announcement: self.stepping.announcement(),
+        }
+    }
+}
+
+/// The flock's time minus this member's disciplined clock, nanoseconds. A member that has not joined is no part of the flock, which
+/// matters if there are too few votes to outvote its own clock.
+fn flock_ns(round: Round<'_>, decision: &Decision) -> f64 {
+    let joined = round.voters.iter().filter(|voter| voter.joined);
+    let offsets_ns = sorted(joined.map(|voter| voter.vote.offset_ns).collect());
+    if round.joined || decision.step.quorum || offsets_ns.is_empty() {
+        return decision.step.median_ns;
+    }
+    median(&offsets_ns)
+}
+
+/// See [`TetherFields::older_near`].
+fn older_near(round: Round<'_>) -> u8 {
+    let packets = round.peers.heard(round.number).map(|process| &process.latest);
+    let steering = packets.filter(|packet| packet.state != State::Monitoring);
+    let near = steering.map(|packet| packet.tether.map_or(MAX_OLDER_NEAR, |peer| peer.older_near.saturating_sub(1)));
+    near.max().unwrap_or(0)
+}

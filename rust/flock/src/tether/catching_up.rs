@@ -1,0 +1,79 @@
+//! Jumps of a single member that the votes alone do not justify, but the OS clocks do.
+//!
+//! `flock_ns` is the flock's time minus this member's disciplined clock, and so are the jumps. `members` are the peers that steer
+//! their clocks.
+
+use super::Round;
+use crate::control::Decision;
+use crate::correction::{CONFIRM_NS, FAR_NS, Reference, median, sorted};
+use crate::peer::Process;
+
+/// The jump of a member that has not joined. Nothing reads its disciplined clock yet, so it may jump in either direction.
+pub(super) fn before_joining(
+    round: Round<'_>,
+    decision: &Decision,
+    reference: &Reference,
+    flock_ns: f64,
+) -> Option<f64> {
+    let near = |one_ns: f64, other_ns: f64| (one_ns - other_ns).abs() <= round.settings.tuning.max_drift_ns;
+    let os_ns = round.os.offset_ns(decision.now.l_ns);
+    let reference_ns = flock_ns + reference.distance_ns;
+    let os_agrees = reference.has_majority() && near(os_ns, reference_ns);
+    let voters = round.voters;
+
+    let is_forming = 2 * voters.iter().filter(|voter| voter.joined).count() < voters.len();
+    if is_forming && os_agrees && !near(reference_ns, flock_ns) {
+        return Some(reference_ns); // the OS clocks were set while the flock forms
+    }
+    if !voters.is_empty() && !decision.step.undecided {
+        return None;
+    }
+    // Its OS clock agrees with the others, so its different time is no evidence against a flock of two or three that exists already.
+    let is_one_flock = voters.iter().all(|voter| voter.joined && near(voter.vote.offset_ns, flock_ns));
+    if !voters.is_empty() && is_one_flock && os_agrees {
+        return Some(flock_ns);
+    }
+    // Its OS clock may have been set since the start.
+    (!near(os_ns, 0.0)).then_some(os_ns)
+}
+
+/// The jump of a member that was paused or cut off during a joint step: most members are at the reference, and this member is far
+/// from it.
+///
+/// A jump back begins an epoch, so it also needs the word of those members that an operator has moved them back. Otherwise a member
+/// whose oscillator has jumped ahead would raise the epoch of all others.
+pub(super) fn after_missed_step(
+    members: &[&Process],
+    reference: &Reference,
+    flock_ns: f64,
+    own_moves_back: u8,
+) -> Option<f64> {
+    let reference_ns = flock_ns + reference.distance_ns;
+    if reference_ns.abs() <= FAR_NS || !reference.is_clear() {
+        return None;
+    }
+    let has_stepped = |member: &&Process| {
+        reference_ns > 0.0 || member.latest.tether.is_some_and(|fields| fields.moves_back != own_moves_back)
+    };
+    let offsets_ns =
+        joined_near(members, reference_ns).filter(has_stepped).filter_map(|member| Some(member.offset?.ns));
+    let offsets_ns = sorted(offsets_ns.collect());
+    let joined = members.iter().filter(|member| member.latest.synchronised_once).count();
+    (2 * offsets_ns.len() > joined).then(|| median(&offsets_ns))
+}
+
+/// How often this member's time was moved back, according to most members that show the same time.
+pub(super) fn moves_back(members: &[&Process], own: u8) -> u8 {
+    let mut counts: Vec<u8> =
+        joined_near(members, 0.0).filter_map(|member| Some(member.latest.tether?.moves_back)).collect();
+    counts.push(own);
+    counts.sort_unstable();
+    counts[counts.len() / 2]
+}
+
+fn joined_near<'a>(members: &[&'a Process], offset_ns: f64) -> impl Iterator<Item = &'a Process> {
+    members.iter().copied().filter(move |member| {
+        let is_near = member.offset.is_some_and(|offset| (offset.ns - offset_ns).abs() <= CONFIRM_NS);
+        is_near && member.latest.synchronised_once
+    })
+}

@@ -1,0 +1,106 @@
+//! [`Lateness`]: the evidence on which a flock steps forward by itself.
+//!
+//! A flock that is late looks exactly like a right flock whose hosts were set ahead by a bad time server. Only its history tells them
+//! apart: a flock that started before its time service is young, and a machine that has slept knows it. So the flock waits for as long
+//! as its time had been confirmed before.
+
+use super::{Hold, Round};
+use crate::correction::{CONFIRM_NS, Reference};
+
+/// The shortest wait, in which a time service polls again.
+const MIN_WAIT_ROUNDS: u16 = 60;
+/// The longest wait. An old flock survives an hour of a bad time server, and an operator has time to react to the alert.
+const MAX_WAIT_ROUNDS: u16 = 3_600;
+/// The wait after the machine has slept, in which members hear each other again.
+const WAIT_AFTER_SLEEP_ROUNDS: u16 = 10;
+/// A member supports the step of another member so many rounds before it would propose its own, because members notice the same
+/// change in different rounds.
+const SUPPORT_MARGIN_ROUNDS: u16 = 30;
+/// The kernel measures sleep with the battery-backed clock, which counts whole seconds. Nanoseconds.
+const SLEEP_ERROR_NS: f64 = 2e9;
+
+/// What a member does about a step forward that no operator has ordered.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Readiness {
+    Waits,
+    Supports,
+    Proposes,
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Lateness {
+    /// For how many rounds the reference has confirmed the flock's time, at most [`MAX_WAIT_ROUNDS`].
+    pub(super) confirmed_rounds: u16,
+    /// For how many consecutive rounds the flock has been late by the same amount, without a doubt.
+    late_rounds: u16,
+    /// How long the machine had slept in total when its OS clock last confirmed the flock's time, nanoseconds.
+    slept_ns: Option<u64>,
+    /// Whether sleep since then explains the distance.
+    has_slept: bool,
+}
+
+impl Lateness {
+    /// Adds a round. `is_steady`: the reference is where it was in the previous round. `own_os_ns` is this member's OS clock minus
+    /// the flock's time.
+    pub(super) fn update(
+        &mut self,
+        round: Round<'_>,
+        reference: &Reference,
+        hold: Option<Hold>,
+        is_steady: bool,
+        own_os_ns: f64,
+    ) {
+        if round.joined && reference.distance_ns.abs() <= CONFIRM_NS {
+            self.confirmed_rounds += 1;
+        }
+        // Right after a sleep, the latest packets of the peers are from before it, and still confirm the flock's time.
+        if own_os_ns.abs() <= CONFIRM_NS {
+            self.slept_ns = Some(round.os.slept_ns);
+        }
+        self.confirmed_rounds = self.confirmed_rounds.max(age_of_flock(round)).min(MAX_WAIT_ROUNDS);
+
+        let slept_ns = round.os.slept_ns.saturating_sub(*self.slept_ns.get_or_insert(round.os.slept_ns)) as f64;
+        self.has_slept = slept_ns > CONFIRM_NS && (reference.distance_ns - slept_ns).abs() <= SLEEP_ERROR_NS;
+        // The holds of `Trust` end by themselves, but a partition may last longer.
+        let hears_the_flock = matches!(hold, None | Some(Hold::Unsteady)) && !round.partners.are_many_silent();
+        let is_late = round.joined
+            && round.settings.auto_step
+            && reference.is_far()
+            && reference.distance_ns > 0.0
+            && reference.has_majority()
+            // One clock that confirms the flock's time forbids the step: it may be the only one that the bad server has not set.
+            && reference.confirming == 0
+            && is_steady
+            && (hears_the_flock || self.has_slept);
+        self.late_rounds = if is_late { self.late_rounds.saturating_add(1) } else { 0 };
+    }
+
+    pub(super) fn readiness(&self) -> Readiness {
+        let margin = SUPPORT_MARGIN_ROUNDS.min(self.wait_rounds() / 2);
+        match self.rounds_left() {
+            Some(0) => Readiness::Proposes,
+            Some(left) if left <= margin.into() => Readiness::Supports,
+            _ => Readiness::Waits,
+        }
+    }
+
+    /// In how many rounds the wait ends. `None` unless the flock is late without a doubt.
+    pub(super) fn rounds_left(&self) -> Option<u32> {
+        (self.late_rounds > 0).then(|| self.wait_rounds().saturating_sub(self.late_rounds).into())
+    }
+
+    fn wait_rounds(&self) -> u16 {
+        if self.has_slept { WAIT_AFTER_SLEEP_ROUNDS } else { self.confirmed_rounds.max(MIN_WAIT_ROUNDS) }
+    }
+}
+
+/// For how many rounds the flock's time was confirmed, according to most voters that have joined. A new member takes that over, so
+/// neither a deployment makes an old flock young, nor does a host that boots a little later make a young flock wait for an hour.
+/// Members of earlier versions do not say, and count as old.
+fn age_of_flock(round: Round<'_>) -> u16 {
+    let joined = round.voters.iter().filter(|voter| voter.joined);
+    let mut ages: Vec<u16> =
+        joined.map(|voter| voter.tether.map_or(MAX_WAIT_ROUNDS, |fields| fields.confirmed_rounds)).collect();
+    ages.sort_unstable();
+    ages.get(ages.len() / 2).copied().unwrap_or(0)
+}

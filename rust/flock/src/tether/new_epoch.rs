@@ -1,0 +1,84 @@
+//! [`NewEpoch`]: how timestamps keep ascending when the flock steps back.
+//!
+//! The order of events matters, because a clock that enters the new epoch while it still reads the old time spoils that epoch too:
+//!
+//! 1. All members step back. Their timestamps stand still at the old time, and only the counter advances. Each member accepts such
+//!    timestamps, although they are now far ahead of its clock.
+//! 2. After a pause, in which even a late thread has made the step, each member begins the same next epoch. From then on it accepts
+//!    the old timestamps because of their lower epoch, and its drift limit is normal again.
+//! 3. If the member's timestamps are ahead all the same, because its application received the epoch before the member made the
+//!    step, it begins one more epoch.
+
+use flocktime_core::Timestamp;
+
+use crate::host::Host;
+
+/// The pause between the step and the epoch, nanoseconds. The first round after it begins the epoch.
+const PAUSE_NS: u64 = 500_000_000;
+/// For so many rounds after the pause, a member checks its timestamps. The first attempts can fail if a host page has to renew
+/// its lease.
+const CHECKED_ROUNDS: u32 = 60;
+/// A step begins at most so many epochs, so that a clock which adopts any timestamp cannot use them up.
+const MAX_EPOCHS: u32 = 3;
+
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct NewEpoch {
+    by_ns: i64,
+    /// When the pause ends, by the oscillator.
+    from_ns: u64,
+    /// The epoch that has timestamps of the old time; `None` while the clock cannot issue a timestamp.
+    spoiled: Option<u16>,
+    has_begun: bool,
+    rounds_left: u32,
+    epochs_left: u32,
+}
+
+impl NewEpoch {
+    /// For a step of this size, which was just made. `None` for a step forward.
+    pub(crate) fn after_step(by_ns: i64, host: &impl Host) -> Option<Self> {
+        (by_ns < 0).then(|| Self {
+            by_ns,
+            from_ns: host.raw_ns().saturating_add(PAUSE_NS),
+            spoiled: host.timestamp().map(Timestamp::epoch),
+            has_begun: false,
+            rounds_left: CHECKED_ROUNDS,
+            epochs_left: MAX_EPOCHS,
+        })
+    }
+
+    /// Begins the epoch if that is due. The clock shows `shown_ns` now. Returns false once there is nothing more to do.
+    pub(crate) fn advance(&mut self, host: &impl Host, shown_ns: i64, max_drift_ns: f64) -> bool {
+        if host.raw_ns() < self.from_ns {
+            return true;
+        }
+        self.rounds_left -= 1;
+        if let Some(latest) = host.timestamp() {
+            let mut spoiled = *self.spoiled.get_or_insert(latest.epoch());
+            let ahead_ns = (latest.physical_us() as i64).saturating_mul(1000).saturating_sub(shown_ns);
+            if latest.epoch() > spoiled && ahead_ns as f64 > max_drift_ns && self.epochs_left > 1 {
+                self.epochs_left -= 1;
+                spoiled = *self.spoiled.insert(latest.epoch());
+            }
+            if latest.epoch() <= spoiled {
+                begin_after(spoiled, latest.node(), host);
+            }
+            self.has_begun |= host.timestamp().is_some_and(|timestamp| timestamp.epoch() > spoiled);
+        }
+        self.rounds_left > 0
+    }
+
+    /// The size of the step while timestamps of the old time are still current, nanoseconds.
+    pub(crate) fn pending_ns(&self) -> Option<i64> {
+        (!self.has_begun).then_some(self.by_ns)
+    }
+}
+
+/// Merges the earliest timestamp of the next epoch, as if from another node. Unlike an advance of the epoch, that has no effect if a
+/// message has just brought the same epoch.
+fn begin_after(epoch: u16, own_node: u64, host: &impl Host) {
+    if let Some(next) = epoch.checked_add(1)
+        && let Ok(earliest) = Timestamp::new(0, 0, own_node ^ 1, next)
+    {
+        host.merge(earliest, true);
+    }
+}

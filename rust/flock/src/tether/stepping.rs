@@ -1,0 +1,215 @@
+//! [`Stepping`]: how members agree on a joint step.
+//!
+//! A member announces a step in all its packets: an instant of the flock's time, and an amount. Other members announce the same step
+//! if it leads to their own reference. So faulty members, however many, cannot move a member anywhere else. Of several steps, an
+//! operator's order wins, and then the earliest one.
+//!
+//! Agreement takes two phases, as in Bracha's reliable broadcast. A member calls a step *agreed* if more than two thirds announce it,
+//! and makes the step if more than two thirds call it agreed. In a large flock, each member hears a sample of the others. With one
+//! phase, a few members would see two thirds by chance where only half support the step, and would step alone.
+
+use flocktime_core::Discipline;
+
+use super::Round;
+use super::lateness::Readiness;
+use crate::correction::{CONFIRM_NS, Reference, State};
+use crate::packet::{Announcement, JointStep};
+use crate::settings::Settings;
+
+/// A step is announced so many rounds ahead. It spreads in the first half. By its end, the latest packet of every peer that is
+/// still heard shows whether that peer takes part.
+const LEAD_ROUNDS: u64 = 30;
+/// In so many last rounds, a member that is going to step no longer changes its mind, and accepts the timestamps of members that
+/// have stepped already.
+const FINAL_ROUNDS: u64 = 5;
+
+/// Why the flock cannot be moved to its reference.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum OrderRefusal {
+    /// This member does not know the flock's time.
+    NotSynchronised,
+    /// There are no anchors, and fewer than three fifths of the OS clocks agree.
+    Unclear,
+    /// The reference is so near that the slew gets there within minutes.
+    Near,
+    /// A member of an earlier version would not make the step.
+    OlderMembers,
+}
+
+impl OrderRefusal {
+    /// The name in reports.
+    pub const fn name(self) -> &'static str {
+        match self {
+            Self::NotSynchronised => "not_synchronised",
+            Self::Unclear => "unclear",
+            Self::Near => "near",
+            Self::OlderMembers => "older_members",
+        }
+    }
+}
+
+/// What a member knows by itself about the need for a step.
+pub(super) struct Evidence<'a> {
+    pub(super) settings: &'a Settings,
+    pub(super) reference: &'a Reference,
+    /// The flock's time, nanoseconds since 1970.
+    pub(super) now_ns: i64,
+    pub(super) slew: f64,
+    pub(super) beside_older: bool,
+    pub(super) readiness: Readiness,
+}
+
+impl Evidence<'_> {
+    /// The step that an operator's order announces.
+    pub(super) fn order(&self) -> Result<JointStep, OrderRefusal> {
+        if !self.reference.is_far() {
+            Err(OrderRefusal::Near)
+        } else if !self.reference.is_clear() {
+            Err(OrderRefusal::Unclear)
+        } else if self.beside_older {
+            Err(OrderRefusal::OlderMembers)
+        } else {
+            Ok(JointStep { is_ordered: true, ..self.proposal() })
+        }
+    }
+
+    fn proposal(&self) -> JointStep {
+        let at_ns = self.now_ns.saturating_add(self.rounds_ns(LEAD_ROUNDS));
+        JointStep { at_ns, by_ns: self.distance_at(at_ns) as i64, is_ordered: false }
+    }
+
+    /// The distance that the slew will have left at this instant.
+    fn distance_at(&self, at_ns: i64) -> f64 {
+        self.reference.distance_ns - self.slew * at_ns.saturating_sub(self.now_ns) as f64
+    }
+
+    fn leads_to_reference(&self, step: JointStep) -> bool {
+        let distance_ns = self.distance_at(step.at_ns);
+        let fits = distance_ns.abs() > CONFIRM_NS && (distance_ns - step.by_ns as f64).abs() <= CONFIRM_NS;
+        fits && self.reference.is_clear() && (step.by_ns > 0 || step.is_ordered)
+    }
+
+    /// Whether this member supports a step whatever the others do.
+    fn justifies(&self, step: JointStep) -> bool {
+        self.leads_to_reference(step) && (step.is_ordered || self.readiness >= Readiness::Supports)
+    }
+
+    /// Whether the instant of a step lies in the near future. After a step back, it lies in the far future.
+    fn is_coming(&self, step: JointStep) -> bool {
+        (1..=self.rounds_ns(2 * LEAD_ROUNDS)).contains(&self.left_ns(step))
+    }
+
+    fn left_ns(&self, step: JointStep) -> i64 {
+        step.at_ns.saturating_sub(self.now_ns)
+    }
+
+    fn rounds_ns(&self, rounds: u64) -> i64 {
+        rounds.saturating_mul(self.settings.tuning.round_ns) as i64
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Stepping {
+    plan: Option<Plan>,
+    /// When the step is due, by the oscillator; `None` unless this member is going to make it.
+    pub(crate) due_ns: Option<u64>,
+    /// The latest step that this member has made.
+    pub(crate) made: Option<JointStep>,
+}
+
+/// The step that this member announces.
+#[derive(Clone, Copy, Debug)]
+struct Plan {
+    step: JointStep,
+    /// The largest number of voters since the announcement. Voters that fall silent must not make a minority unanimous.
+    voters: usize,
+    is_agreed: bool,
+    /// This member is going to make the step.
+    is_final: bool,
+}
+
+impl Plan {
+    fn new(step: JointStep) -> Self {
+        Self { step, voters: 0, is_agreed: false, is_final: false }
+    }
+}
+
+impl Stepping {
+    /// Decides which step this member announces in the coming round, and whether it makes that step.
+    pub(super) fn agree(&mut self, round: Round<'_>, evidence: &Evidence<'_>) {
+        self.plan = self.plan.filter(|plan| plan.is_final || evidence.is_coming(plan.step));
+        if round.state == State::Monitoring || self.plan.is_some_and(|plan| plan.is_final) {
+            return; // a member that only monitors announces nothing but its own order
+        }
+        let takes_part = round.joined && matches!(round.state, State::Synchronised | State::Alone);
+        let chosen = if takes_part && !evidence.beside_older { self.choose(round, evidence) } else { None };
+        let Some(step) = chosen else { return self.withdraw() };
+        let mut plan = self.plan.filter(|plan| plan.step == step).unwrap_or(Plan::new(step));
+        plan.voters = plan.voters.max(round.voters.len());
+        let is_two_thirds_with_own = |others: usize| 3 * (others + 1) > 2 * (plan.voters + 1);
+        plan.is_agreed = is_two_thirds_with_own(announcements(round, step).count());
+        let agreeing = announcements(round, step).filter(|announcement| announcement.is_agreed).count();
+        let is_soon = evidence.left_ns(step) <= evidence.rounds_ns(FINAL_ROUNDS);
+        plan.is_final = is_soon && plan.is_agreed && is_two_thirds_with_own(agreeing);
+        self.plan = Some(plan);
+    }
+
+    fn choose(&self, round: Round<'_>, evidence: &Evidence<'_>) -> Option<JointStep> {
+        let has_most_voters = |step| 3 * announcements(round, step).count() > 2 * round.voters.len();
+        let kept = self.plan.map(|plan| plan.step).filter(|&step| evidence.justifies(step) || has_most_voters(step));
+
+        // An operator's member has no vote, so all peers count here.
+        let heard = round.peers.measured().filter_map(|(_, process)| process.latest.announcement());
+        let coming = heard.map(|announcement| announcement.step).filter(|&step| evidence.is_coming(step));
+        let supported = coming.filter(|&step| {
+            let can_spread = evidence.left_ns(step) >= evidence.rounds_ns(LEAD_ROUNDS / 2);
+            (can_spread && evidence.justifies(step)) || (evidence.leads_to_reference(step) && has_most_voters(step))
+        });
+        let proposed = (evidence.readiness == Readiness::Proposes).then(|| evidence.proposal());
+        // A step that most voters announce stays, so that a late announcement cannot split the flock.
+        let rank = |&step: &JointStep| (!has_most_voters(step), !step.is_ordered, step.at_ns, step.by_ns);
+        supported.chain(kept).min_by_key(rank).or(proposed)
+    }
+
+    /// Announces an operator's step, unless this member is about to make another one.
+    pub(crate) fn order(&mut self, step: JointStep) {
+        if !self.plan.is_some_and(|plan| plan.is_final) {
+            self.plan = Some(Plan::new(step));
+        }
+    }
+
+    /// Calculates when the step is due, after the disciplined clock was corrected to this line.
+    pub(crate) fn schedule(&mut self, line: &Discipline) {
+        self.due_ns = self.plan.filter(|plan| plan.is_final).map(|plan| {
+            let left_ns = plan.step.at_ns.saturating_sub(line.l0_ns) as f64 / line.slope_at(line.h0_ns);
+            line.h0_ns.saturating_add(left_ns as u64)
+        });
+    }
+
+    /// The step to make at this reading of the oscillator, if one is due.
+    pub(crate) fn take_due(&mut self, now_ns: u64) -> Option<JointStep> {
+        let plan = self.plan.filter(|_| self.due_ns.is_some_and(|due_ns| now_ns >= due_ns))?;
+        self.withdraw();
+        self.made = Some(plan.step);
+        self.made
+    }
+
+    pub(crate) fn withdraw(&mut self) {
+        (self.plan, self.due_ns) = (None, None);
+    }
+
+    pub(super) fn announcement(&self) -> Option<Announcement> {
+        self.plan.map(|Plan { step, is_agreed, .. }| Announcement { step, is_agreed })
+    }
+
+    /// The size of the step that this member makes within a few rounds, nanoseconds.
+    pub(super) fn imminent_ns(&self) -> Option<i64> {
+        self.plan.filter(|plan| plan.is_final).map(|plan| plan.step.by_ns)
+    }
+}
+
+/// The voters' announcements of this step.
+fn announcements(round: Round<'_>, step: JointStep) -> impl Iterator<Item = Announcement> {
+    let all = round.voters.iter().filter_map(|voter| voter.tether?.announcement);
+    all.filter(move |announcement| announcement.step == step)
+}
