@@ -41,6 +41,8 @@ class FlockMember:
         max_drift_us: int,
         refuse: bool,
         anchor: int | None,
+        auto_step: bool,
+        min_drift_us: int,
         fanout: int,
         round_s: float,
         resolve_s: float,
@@ -59,6 +61,7 @@ class FlockMember:
     def accept_header(self, header: str) -> tuple[Timestamp, bool]: ...
     def reply(self, header: str) -> str: ...
     def transit(self, header: str) -> tuple[float, float] | None: ...
+    def order_step(self, dry_run: bool) -> tuple[int, int] | str: ...
     def wait(
         self, serial: int, timeout: float
     ) -> list[tuple[int, Any, list[tuple[str, int, float | None, float | None]]]]: ...

@@ -38,6 +38,10 @@ _RECORD: Final = struct.Struct(">16s16sQQQQI16s")
 # The memory has the byte order of the machine. Of each format: its number, that of the confirmed record, and the writer.
 _MEMORY: Final = {1: struct.Struct("=16x2Q8xI"), 2: struct.Struct("=2Q16xI")}
 _CLOCK_AT, _CLOCK = 128, struct.Struct("=16sQ")
+#: How many times longer the slew towards the reference lasts than the phase slew.
+_SHARED_SLEW_FACTOR: Final = 32
+#: In the word of the drift limit: the limit is raised, because the flock is making a step.
+_RAISES_LIMIT: Final = 1 << 63
 _STEERING_AT, _STEERING = 256, struct.Struct("=15Q")
 #: Of the page's own time: its lead over the boot time; the lead and start of a step; when it came from the flock.
 _TIME: Final = struct.Struct("=16xq496xq2Q")
@@ -271,8 +275,8 @@ def _flock(block: bytes, now: Moment, problems: list[str]) -> dict[str, Any]:
     os_offset_us = None
     if line in ("synchronised", "stale"):
         elapsed = max(0, now.raw_ns - h0)
-        slewing = min(elapsed, slew_ns)
-        gained = slewing * (rate + slew + rate * slew) + (elapsed - slewing) * rate
+        slewed = min(elapsed, slew_ns) * slews[0] + min(elapsed, _SHARED_SLEW_FACTOR * slew_ns) * slews[1]
+        gained = elapsed * rate + slewed * (1 + rate)
         os_offset_us = now.wall_us - ((l0 - (l0 >> 63 << 64)) + elapsed + int(gained)) / 1e3
     return {
         "discipline": discipline,
@@ -284,7 +288,7 @@ def _flock(block: bytes, now: Moment, problems: list[str]) -> dict[str, Any]:
         "round_us": round_ns / 1e3,
         "refuses_until_ready": bool(flags & 2),
         "error_us": None if error_ns == _U64 else error_ns / 1e3,
-        "limit_us": None if limit_us == _U64 else limit_us,
+        "limit_us": None if limit_us == _U64 else limit_us & ~_RAISES_LIMIT,
         "rate_ppm": rate * 1e6,
         "slew_ppm": slew * 1e6,
         "os_offset_us": os_offset_us,

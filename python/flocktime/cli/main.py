@@ -35,6 +35,7 @@ COMMANDS: Final = {
     "inspect": "decode a timestamp or a host page",
     "node": "run a flock member on this host",
     "status": "show the status of a node",
+    "move": "move the time of a flock to real time",
     "key": "create a cluster key",
     "sim": "simulate a flock",
 }

@@ -16,7 +16,7 @@ from typing import Any, Final, Literal, get_args, get_origin, get_type_hints
 
 from flocktime._common.errors import clean
 from flocktime._common.former import read_keys
-from flocktime.cli.console import require, wide_console
+from flocktime.cli.console import number, require, wide_console
 from flocktime.cli.status_text import status_table
 from flocktime.cli.tcp import Address, DeadlineReader, connect, parse_address
 from flocktime.events.waiting import Deadline
@@ -58,6 +58,13 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     )
     parser.add_argument("--json", action="store_true", help="print JSON, with --watch one object per line")
     parser.add_argument(
+        "--max-distance",
+        type=number(0, 1e10),
+        metavar="SECONDS",
+        help="also exit with 1 if the flock's time is farther than this from its reference. All members then fail together, so "
+        "use it for alerts, and not for health checks",
+    )
+    parser.add_argument(
         "--watch", action="store_true", help="repeat every second until interrupted; exit code of the latest answer"
     )
 
@@ -71,7 +78,7 @@ def run(options: argparse.Namespace) -> int:
             turn = Deadline(1.0)
             try:
                 data, status = ask(options.address)
-                code = 0 if status.state == "synchronised" or _monitors_well(status) else 1
+                code = 0 if _is_healthy(status, options.max_distance) else 1
                 _print(options, data, status)
             except NoStatus as error:
                 code = error.exit_code
@@ -95,6 +102,12 @@ def _print(options: argparse.Namespace, data: dict[str, Any], status: FlockStatu
     if options.watch:
         console.clear()  # does nothing where standard output is not a terminal
     console.print(status_table(status))
+
+
+def _is_healthy(status: FlockStatus, max_distance_s: float | None) -> bool:
+    if max_distance_s is not None and abs(status.reference_us or 0.0) > max_distance_s * 1e6:
+        return False
+    return status.state == "synchronised" or _monitors_well(status)
 
 
 def _monitors_well(status: FlockStatus) -> bool:

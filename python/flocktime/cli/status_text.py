@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final, Literal
 
 from flocktime._common.errors import clean
 from flocktime.flock import FlockStatus, PeerStatus
-from flocktime.flock.problems import problems, span, suspects_text
+from flocktime.flock.problems import distance_text, problems, span, suspects_text
 
 if TYPE_CHECKING:
     from rich.console import Console, ConsoleOptions, Group
@@ -85,6 +85,8 @@ def summary(status: FlockStatus) -> list[tuple[str, str]]:
         rows.append(("OS clock", _compared(status.os_offset_us)))
     if status.utc is not None:
         rows.append(("UTC", _compared(status.utc.offset_us, status.utc.error_us)))
+    if status.reference is not None:
+        rows.append(("reference", distance_text(status)))
     rows.append(("peers", f"{status.peers_heard} of {len(status.peers)} heard, {status.voters} voted"))
     return rows + [("warning", warning) for warning in problems(status).values()]
 

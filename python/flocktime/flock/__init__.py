@@ -4,6 +4,7 @@ from flocktime._backend import correction
 from flocktime._common.corrections import Correction
 from flocktime._common.errors import FlockError, HeaderError, InvalidKey, NotReady
 from flocktime._common.former import keep_names
+from flocktime.flock._reference import JointStep, ReferenceStatus
 from flocktime.flock.flock import Flock
 from flocktime.flock.keys import new_key
 from flocktime.flock.status import (
@@ -24,8 +25,10 @@ __all__ = [
     "FlockStatus",
     "HeaderError",
     "InvalidKey",
+    "JointStep",
     "NotReady",
     "PeerStatus",
+    "ReferenceStatus",
     "RefusedSender",
     "StateChange",
     "Suspect",

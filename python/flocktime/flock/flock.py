@@ -12,6 +12,8 @@ from flocktime._backend import Clock, FlockMember, SkewedSource, Timestamp, requ
 from flocktime._common import Single
 from flocktime._common.arguments import checked_str, header_text, integer, seconds
 from flocktime._common.errors import FlockError, file_path
+from flocktime.flock._moving import order, wait_for_step
+from flocktime.flock._reference import JointStep
 from flocktime.flock.arguments import anchor_ns, check_no_url, identity, peer_names, text, with_known_names
 from flocktime.flock.keys import decoded_keys
 from flocktime.flock.metrics import read_metrics, series
@@ -38,7 +40,8 @@ class Flock(Single):
     Problems, such as peers that do not answer or whose clocks are wrong, are logged to the logger ``flocktime``.
 
     Until the first synchronisation, timestamps follow the OS clock. Afterwards they follow the flock, and the drift
-    limit for received timestamps falls to ten times this member's error bound, but not below 5 ms.
+    limit for received timestamps falls to ``min_drift``. The flock as a whole follows its reference: UTC according to the
+    anchors, or else the OS clocks of most hosts.
 
     Args:
         listen: UDP address ``"host:port"``, IPv6 in brackets; port 0: any free port. ``None``: no socket; see
@@ -55,6 +58,11 @@ class Flock(Single):
         node, on_drift, last, epoch: as for ``Clock``.
         max_drift: as for ``Clock``, 0.001 to 86,400 seconds. Members farther apart than this do not synchronise without
             a quorum.
+        min_drift: the drift limit after synchronisation, 0.005 to 86,400 seconds. The limit is larger if ten times this member's
+            error bound is, or if the flock is late; but never above ``max_drift``. The default accepts hosts outside the flock
+            that have ordinary NTP.
+        auto_step: whether this member supports a step forward when the flock is far behind its reference. ``False``: give that
+            to all members, and the flock only slews until you call ``move_to_reference``.
         until_ready: before the first synchronisation timestamps follow the OS clock (``"os"``), or ``now()`` raises
             ``NotReady`` (``"raise"``).
         anchor: whether this host's OS clock counts as UTC. ``None``: while a time service states its error;
@@ -66,7 +74,7 @@ class Flock(Single):
             member that was killed, the next one waits for five rounds. Not with ``steer=False``.
         fanout: peers asked per round, 0 to 256.
         round: seconds between rounds, 0.001 to 3,600; the same for all members.
-        resolve_every: seconds between updates of ``peers``, 0.01 to 86,400.
+        resolve_every: seconds between updates of ``peers``, 0.01 to 86,400. They come sooner while there are too few peers.
 
     Raises:
         CompiledBackendRequired: the pure-Python backend has no flocks.
@@ -102,6 +110,8 @@ class Flock(Single):
         fanout: int = 4,
         round: float = 1.0,
         resolve_every: float = 30.0,
+        min_drift: float | timedelta = 0.1,
+        auto_step: bool = True,
     ) -> None:
         require_compiled_backend("Flock")
         if until_ready not in ("os", "raise"):
@@ -119,6 +129,8 @@ class Flock(Single):
         member: dict[str, Any] = {
             "keys": [] if key is None else decoded_keys(key),
             "anchor": anchor_ns(anchor),
+            "auto_step": bool(auto_step),
+            "min_drift_us": int(seconds("min_drift", min_drift, 0.005, 86_400) * 1e6 + 0.5),
             "fanout": integer("fanout", fanout, 0, 256),
             "round_s": seconds("round", round, 0.001, 3600),
         }
@@ -342,6 +354,33 @@ class Flock(Single):
             EpochError: no quorum confirms this clock's time, or this is the last epoch.
         """
         return self._clock.advance_epoch(reason, force=force or _is_confirmed(self.status()))
+
+    def move_to_reference(self, *, dry_run: bool = False) -> JointStep | None:
+        """Move the time of the whole flock to its reference, without an outage: to UTC, or else to most OS clocks.
+
+        All members step at the same instant, 30 rounds from now, and the call waits for that. A step back also begins a new
+        epoch, so that timestamps keep ascending. Call it on one member, after you have checked that the reference is right:
+        ``status().reference_us`` is the distance. See ``docs/runbook-wrong-clock.md``.
+
+        Args:
+            dry_run: only return the step, and change nothing.
+
+        Returns:
+            The step. ``None`` if the flock is within 256 ms of its reference, and gets there by itself within ten minutes.
+
+        Raises:
+            FlockError: this member is not synchronised, the OS clocks disagree, members of an earlier version take part, or too
+                few members have agreed to the step. Also as ``header``.
+
+        >>> with Flock(name="billing") as flock:
+        ...     flock.move_to_reference(dry_run=True)
+        Traceback (most recent call last):
+        flocktime.FlockError: the flock cannot be moved: this member is alone, with 0 voters. Wait until it is synchronised
+        """
+        step = order(self._member, self.status(), dry_run=dry_run)
+        if step is not None and not dry_run:
+            wait_for_step(self._member, self.status, step)
+        return step
 
     def close(self) -> None:
         """Leave the flock. The clock runs on at the latest rate. Closing twice is harmless.

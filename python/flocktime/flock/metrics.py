@@ -70,7 +70,7 @@ def _former(status: FlockStatus) -> dict[str, float | None]:
     values |= {"stamps_ahead_us": status.timestamps_ahead_us, "namesakes": len(status.duplicate_names)}
     values |= {"peers_heard": status.peers_heard, "peers_wrong": len(status.wrong)}
     values |= {f"state_{state}": state == status.state for state in get_args(FlockState)}
-    values |= {f"{name}_total": count for name, count in status.counters.items() if name != "jumps"}
+    values |= {f"{name}_total": count for name, count in status.counters.items() if name not in ("jumps", "joint_steps")}
     for name, count in status.io.items():
         if type(count) is int:  # the others are flags and texts
             values["io_unsupported_peers" if name == "unsupported_peers" else f"io_{name}_total"] = count
@@ -124,7 +124,7 @@ _FLOCK: Final = (
     ),
     Metric(
         "flocktime_suspects_itself",
-        "Whether the clock or the OS clock of this host is far from the flock.",
+        "Whether the clock or the OS clock of this host is far from the others.",
         lambda status: status.suspects_itself,
     ),
     Metric(
@@ -141,6 +141,16 @@ _FLOCK: Final = (
         "flocktime_os_offset_seconds",
         "The OS clock of this host minus the flock's time.",
         lambda status: _seconds(status.os_offset_us),
+    ),
+    Metric(
+        "flocktime_reference_offset_seconds",
+        "Real time minus the flock's time, according to the anchors or else most OS clocks.",
+        lambda status: _seconds(status.reference_us),
+    ),
+    Metric(
+        "flocktime_joint_steps_total",
+        "Steps that this member made together with the whole flock, to reach its reference.",
+        lambda status: status.counters.get("joint_steps", 0),
     ),
     Metric(
         "flocktime_utc_offset_seconds",

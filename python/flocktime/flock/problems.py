@@ -11,9 +11,10 @@ from weakref import WeakMethod
 from flocktime._common.errors import clean
 from flocktime._common.intervals import KERNEL_REFUSES
 from flocktime._common.steady import monotonic
+from flocktime.flock._reference import JointStep, ReferenceStatus
 from flocktime.flock.status import FlockStatus, Suspect
 
-__all__ = ["SILENT_ROUNDS", "ProblemLog", "problems", "replaced_text", "span", "suspects_text"]
+__all__ = ["SILENT_ROUNDS", "ProblemLog", "distance_text", "problems", "replaced_text", "span", "suspects_text"]
 
 _logger = logging.getLogger("flocktime")
 
@@ -39,6 +40,20 @@ _REFUSED: Final = {
     "malformed": "malformed",
 }
 _REMEDY: Final = "All members need the same keys and major version"
+_CHECK_NETWORK: Final = "Check that the peers run, and the network, firewalls and keys"
+#: Why a flock does not follow a reference that is far, by ``ReferenceStatus.hold``.
+_HOLDS: Final = {
+    "unsteady": "The flock waits to see whether that lasts",
+    "cut": "This member has lost many peers, so it does not trust the clocks that it still hears",
+    "minority": "This member has lost many peers, so it does not trust the clocks that it still hears",
+    "anchors_lost": "The flock has lost its anchors, and does not follow other clocks this far",
+    "implausible": "That is more than a week, so the flock does not follow",
+}
+_ANCHORS: Final = {
+    "contradictory": "the anchors contradict each other, so their clocks count as ordinary OS clocks and give no error bound. "
+    "Check their time services. If you declare anchors, give a larger error (anchor=0.02)",
+    "outvoted": "the anchors contradict the flock and most OS clocks, and are outvoted. Check the time service of the anchors",
+}
 
 
 def span(us: float | None, sign: bool = False) -> str:
@@ -61,6 +76,17 @@ def suspects_text(suspects: Iterable[Suspect]) -> str:
     return ", ".join(texts[:_MAX_NAMES]) + (f" and {more} more" if more > 0 else "")
 
 
+def distance_text(status: FlockStatus) -> str:
+    """Where the flock is, such as ``the flock's time is 2.000 s behind most OS clocks``."""
+    if status.reference_us is None or status.reference is None:
+        return "the flock's distance from real time is unknown"
+    name = "UTC, according to the anchors" if status.reference.anchors == "followed" else "most OS clocks"
+    if not status.reference_us:
+        return f"the flock's time agrees with {name}"
+    side = "behind" if status.reference_us > 0 else "ahead of"
+    return f"the flock's time is {span(abs(status.reference_us))} {side} {name}"
+
+
 def problems(status: FlockStatus) -> dict[Hashable, str]:
     """A sentence for each problem. Its key stays the same while the numbers in the sentence change."""
     found: dict[Hashable, str] = {}
@@ -73,7 +99,10 @@ def problems(status: FlockStatus) -> dict[Hashable, str]:
         found["duplicate names"] = text
     if status.suspects_itself and status._is_wrong:
         found["suspects itself"] = f"this host's clock is probably wrong: it {_distance(status)} most others"
-    if status.timestamps_ahead_us > _MAX_AHEAD_US:
+    if status.reference is not None:
+        found |= _reference_problems(status, status.reference)
+    awaits_epoch = status.step is not None and status.step.begins_epoch
+    if status.timestamps_ahead_us > _MAX_AHEAD_US and not awaits_epoch:
         ahead = span(status.timestamps_ahead_us)
         found["ahead"] = (
             f"timestamps are {ahead} ahead of the clock: it was ahead before, or accepted timestamps from the future"
@@ -84,12 +113,8 @@ def problems(status: FlockStatus) -> dict[Hashable, str]:
         found["silence"] = silence
     elif status.refused:
         found["refused"] = f"packets were refused from {_senders(status)}. {_REMEDY}"
-    heard = {peer.origin for peer in status.peers if peer.node is not None and peer.silent_rounds < _QUORUM_ROUNDS}
-    if not silence and status.round >= _QUORUM_ROUNDS and len(heard) < _QUORUM:
-        found["quorum"] = (
-            f"other members heard in {_QUORUM_ROUNDS} rounds: {len(heard)}. It takes {_QUORUM} to outvote a wrong clock, "
-            "so give this member more addresses (peers, --peer)"
-        )
+    if not silence and (too_few := _too_few_peers(status)):
+        found["quorum"] = too_few
     if status.peers_error is not None:
         found["peers"] = f"the list of peers could not be updated: {clean(status.peers_error)}"
     for error in status.resolve_errors:
@@ -139,14 +164,49 @@ def replaced_text(process: int) -> str:
     return f"process {process} now publishes on the host page, because this process was paused for too long"
 
 
+def _reference_problems(status: FlockStatus, reference: ReferenceStatus) -> dict[Hashable, str]:
+    found: dict[Hashable, str] = {}
+    if status.step is not None and status.step.is_agreed:
+        found["step", status.step.at_us] = _step_text(status.step)
+    elif status._is_far_from_reference:
+        # A member that only monitors cannot tell what the others do.
+        sentences = [distance_text(status), *([_outlook(status, reference)] if status.steering else [])]
+        found["reference"] = ". ".join([*sentences, "If those clocks are right, run flocktime move"])
+    if reference.anchors in _ANCHORS:
+        found["anchors"] = _ANCHORS[reference.anchors]
+    return found
+
+
+def _outlook(status: FlockStatus, reference: ReferenceStatus) -> str:
+    """What a flock that is far from its reference does by itself."""
+    if reference.rounds_until_step is not None:
+        return f"If that lasts for {reference.rounds_until_step} more rounds, the flock steps forward"
+    if reference.hold is not None:
+        return _HOLDS.get(reference.hold, "The flock does not follow")
+    if reference.older_members:
+        return "Until all members are upgraded, the flock gets closer by at most 2 s a day"
+    slews = "The flock gets closer by at most 1.8 s an hour"
+    if reference.confirming and (status.reference_us or 0.0) > 0:
+        return f"{slews}, and does not step, because other clocks confirm its time ({reference.confirming})"
+    return slews
+
+
+def _step_text(step: JointStep) -> str:
+    cause = "as an operator has ordered" if step.is_ordered else "because it is behind its reference"
+    if step.begins_epoch:
+        return f"the flock is about to step back by {span(-step.by_us)} and begin a new epoch, {cause}"
+    return f"the flock is about to step forward by {span(step.by_us)}, {cause}"
+
+
 def _distance(status: FlockStatus) -> str:
-    """How far this host's clock is from the flock, such as ``is 3,600.000 s ahead of``."""
+    """How far this host's clock is from the others, such as ``is 3,600.000 s ahead of``."""
     if status.offset_us is None:
         return "differs from"
     own_us = -status.offset_us
     os_us = own_us + (status.os_offset_us or 0.0)
     # The OS clock is the cause, and the member's own clock may have been corrected already.
-    ahead_us = os_us if abs(os_us) > status.max_drift_us else own_us
+    from_others_us = os_us - status._os_median_us
+    ahead_us = from_others_us if min(abs(os_us), abs(from_others_us)) > status.max_drift_us else own_us
     return f"is {span(abs(ahead_us))} {'behind' if ahead_us < 0 else 'ahead of'}"
 
 
@@ -158,12 +218,27 @@ def _senders(status: FlockStatus) -> str:
     return ", ".join(texts) + (f" and {more} more" if more > 0 else "")
 
 
+def _too_few_peers(status: FlockStatus) -> str | None:
+    """That too few peers are heard to outvote a wrong clock, with the remedy."""
+    known = [peer for peer in status.peers if peer.node is not None]
+    heard = {peer.origin for peer in known if peer.silent_rounds < _QUORUM_ROUNDS}
+    if status.round < _QUORUM_ROUNDS or len(heard) >= _QUORUM:
+        return None
+    text = f"other members heard in {_QUORUM_ROUNDS} rounds: {len(heard)}. It takes {_QUORUM} to outvote a wrong clock"
+    if len({peer.origin for peer in known}) >= _QUORUM:
+        return f"{text}, and the others have stopped answering. {_CHECK_NETWORK}"
+    return f"{text}, so give this member more addresses (peers, --peer)"
+
+
 def _silence(status: FlockStatus) -> str | None:
     """Why no peer is heard: their packets are refused, or none arrive. ``None``: one is heard, or it is too early."""
     if status.peers_heard:
         return None
     if status.refused:
         return f"no peer is heard, and packets were refused from {_senders(status)}. {_REMEDY}"
+    silent_rounds = [peer.silent_rounds for peer in status.peers if peer.node is not None]
+    if silent_rounds and status.address is not None and min(silent_rounds) >= SILENT_ROUNDS:
+        return f"this member is cut off: no peer has answered for {min(silent_rounds)} rounds. {_CHECK_NETWORK}"
     count = status.counters.get
     refused = {reason: count(name, 0) for name, reason in _REFUSED.items() if count(name, 0)}
     if refused:

@@ -8,6 +8,7 @@ from typing import Any, Final, Literal
 from flocktime._backend import Clock, FlockMember
 from flocktime._common.errors import NotReady
 from flocktime._common.former import add_keys
+from flocktime.flock._reference import FAR_US, JointStep, ReferenceStatus
 
 __all__ = [
     "FlockState",
@@ -170,13 +171,13 @@ class FlockStatus:
         error_us: error bound of the distance to the flock; ``None`` while unknown.
         rate_ppm: correction of the oscillator's rate, parts per million.
         slew_ppm: further correction that removes the offset to the flock.
-        utc_slew_ppm: further correction that moves the whole flock towards UTC.
+        utc_slew_ppm: further correction that moves the whole flock towards its reference.
         os_offset_us: the OS clock minus the flock's time; ``None`` without voters.
         utc: where UTC is; ``None`` without anchors.
         voters: peers with a vote in the latest round.
         quorum: whether there are at least three voters, most of them close together.
         gate_us: votes farther than this from the median do not count.
-        suspects_itself: this member's clock, or its OS clock, is far from the flock.
+        suspects_itself: this member's clock is far from the flock, or its OS clock is far from both the flock and most OS clocks.
         peers: all known peers, the oldest first.
         counters: packets received, and what became of them.
         io: datagrams and bytes, the latest network error, the failure that ended the thread, and whether the process may not
@@ -186,6 +187,10 @@ class FlockStatus:
         refused: up to 16 senders of refused packets, each until one of its packets is accepted, or none has come for 60
             rounds.
         replaced_by: the process that publishes on the host page instead of this member, which was paused for too long.
+        reference_us: real time minus the flock's time, according to the anchors or else the middle third of the OS clocks; 0
+            within that third. ``None`` until there is a flock to compare.
+        reference: where that comes from, and whether this member follows it; ``None`` likewise.
+        step: the joint step that is under way, or ``None``.
     """
 
     state: FlockState
@@ -217,6 +222,9 @@ class FlockStatus:
     peers_error: str | None = None
     replaced_by: int | None = None
     refused: tuple[RefusedSender, ...] = ()
+    reference_us: float | None = None
+    reference: ReferenceStatus | None = None
+    step: JointStep | None = None
 
     @property
     def peers_heard(self) -> int:
@@ -238,12 +246,22 @@ class FlockStatus:
         """Whether this member's own clock or OS clock is wrong. Unlike ``suspects_itself``, it ends when they agree again."""
         return (self.suspects_itself or self.state == "degraded") and not self._agrees(0.0, self.os_offset_us)
 
+    @property
+    def _is_far_from_reference(self) -> bool:
+        return self.reference_us is not None and abs(self.reference_us) > FAR_US
+
+    @property
+    def _os_median_us(self) -> float:
+        """The median of the OS clocks minus the flock's time; 0 while it is unknown."""
+        return 0.0 if self.reference is None else self.reference.os_median_us
+
     def _agrees(self, offset_us: float | None, os_offset_us: float | None, error_us: float | None = None) -> bool:
-        """Whether a clock and its OS clock are now close to the flock. Offsets are relative to this member's clock."""
+        """Whether a clock and its OS clock are now close to the others. Offsets are relative to this member's clock."""
         if self.offset_us is None or offset_us is None:
             return False
         limit_us = max(_WRONG_US, _WRONG_GATES * (self.gate_us or 0.0)) + (error_us or 0.0)
-        is_os_right = os_offset_us is None or abs(os_offset_us - self.offset_us) <= self.max_drift_us
+        os_us = 0.0 if os_offset_us is None else os_offset_us - self.offset_us
+        is_os_right = min(abs(os_us), abs(os_us - self._os_median_us)) <= self.max_drift_us
         return is_os_right and abs(offset_us - self.offset_us) <= limit_us
 
     @property
@@ -331,5 +349,8 @@ def read_status(
         peers=tuple(PeerStatus(**peer) for peer in flock["peers"]),
         counters=flock["counters"],
         refused=tuple(RefusedSender(**sender) for sender in flock["refused"]),
+        reference_us=flock["reference_us"],
+        reference=None if flock["reference"] is None else ReferenceStatus(**flock["reference"]),
+        step=None if flock["step"] is None else JointStep(**flock["step"]),
         **common,
     )

@@ -33,6 +33,12 @@ _CHANGE_TIMEOUT_S: Final = 3600.0
 #: A wait for readiness polls this often, as does a greenlet that waits for changes. A thread that waits for a coroutine could
 #: not be cancelled.
 _POLL_S: Final = 0.02
+#: How soon ``peers`` is called again if it fails or returns too few peers for a quorum. The pause then doubles.
+_FIRST_RETRY_S: Final = 0.25
+#: The longest pause while there is no peer at all.
+_EMPTY_RETRY_S: Final = 2.0
+#: With fewer addresses, a member cannot hear three others, because one address may be its own.
+_MIN_PEERS: Final = 4
 
 
 async def run_in_own_thread(call: Callable[[], None]) -> None:
@@ -52,6 +58,8 @@ async def run_in_own_thread(call: Callable[[], None]) -> None:
 class PeerLookup:
     """Calls ``find`` at once, and then every ``every_s`` seconds in its own thread. If that fails, the peers stay.
 
+    After a failure, and while there are too few peers, the next call comes sooner: services register one after the other.
+
     Raises:
         ValueError: the first call fails.
     """
@@ -63,6 +71,7 @@ class PeerLookup:
         self._stopping = threading.Event()
         #: Why the latest call failed, or ``None``.
         self.error: str | None = None
+        self._count = 0
         failure = self._update()
         if failure is not None:
             raise ValueError(f"peers() failed: {self.error}") from failure
@@ -76,7 +85,15 @@ class PeerLookup:
             self._thread.join(_CLOSE_TIMEOUT_S)
 
     def _run(self) -> None:
-        while not self._stopping.wait(self._every_s):
+        retry_s = _FIRST_RETRY_S
+        while True:
+            if self.error is None and self._count >= _MIN_PEERS:
+                pause_s, retry_s = self._every_s, _FIRST_RETRY_S
+            else:
+                pause_s = min(retry_s, self._every_s, self._every_s if self._count else _EMPTY_RETRY_S)
+                retry_s = 2 * pause_s
+            if self._stopping.wait(pause_s):
+                return
             self._update()
 
     def _update(self) -> Exception | None:
@@ -87,7 +104,7 @@ class PeerLookup:
         except Exception as error:
             self.error = f"{type(error).__name__}: {error}"
             return error
-        self.error = None
+        self.error, self._count = None, len(names)
         return None
 
 

@@ -6,6 +6,8 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from flocktime._common.arguments import similar
+from flocktime.simulation import _real_time
+from flocktime.simulation._building import scenario
 from flocktime.simulation.limits import (
     EVERYWHERE,
     SAFETY,
@@ -52,31 +54,8 @@ def custom_scenario(data: Mapping[str, Any], name: str) -> Scenario:
     return Scenario(str(data.get("name") or name), "a scenario of your own", data, limits, group="your own")
 
 
-def _add(
-    group: str,
-    name: str,
-    description: str,
-    *limits: Limit,
-    nodes: int = 64,
-    seconds: float = 300,
-    everywhere: tuple[Limit, ...] = EVERYWHERE,
-    baseline: Mapping[str, Any] | None = None,
-    needs_latencies: bool = False,
-    is_large: bool = False,
-    **fields: Any,
-) -> None:
-    """Add a scenario. ``baseline`` has the fields that differ in its baseline."""
-    data = {"name": name, "nodes": nodes, "seconds": seconds, **fields}
-    CATALOGUE[name] = Scenario(
-        name=name,
-        description=description,
-        data=data,
-        limits=(*limits, *everywhere),
-        baseline=None if baseline is None else {**data, **baseline},
-        needs_latencies=needs_latencies,
-        is_large=is_large,
-        group=group,
-    )
+def _add(group: str, name: str, description: str, *limits: Limit, **fields: Any) -> None:
+    CATALOGUE[name] = scenario(group, name, description, *limits, **fields)
 
 
 def _last(kind: Any, count: int = 1, **when: float) -> list[dict[str, Any]]:
@@ -287,7 +266,7 @@ for _name, _description, _kind in (
 _add(
     "faulty members",
     "ratchet",
-    "one of 16 sends the latest timestamps that are accepted, for 10,000 rounds",
+    "one of 16 sends the latest timestamps that are accepted, for 10,000 rounds, with a drift limit of 5 ms",
     Limit("timestamps ahead of the clock", "ms", timestamps_ahead_ms, 5),
     SKEW,
     _REFUSED,
@@ -295,6 +274,7 @@ _add(
     nodes=16,
     seconds=10_000,
     sample_every_s=5,
+    gossip={"min_drift_ms": 5},
     faults=_last({"ratchet": {}}),
 )
 
@@ -394,3 +374,5 @@ for _name, _description, _to_s, _fields in (
         nodes=16,
         **_fields,
     )
+
+CATALOGUE.update({each.name: each for each in _real_time.SCENARIOS})

@@ -47,6 +47,10 @@ class Sample:
     accusers: int  #: synchronised members that consider a faulty one wrong
     honest_accused: int  #: honest members that a synchronised one considers wrong
     settled: int = 0  #: synchronised members that know the rates of their peers
+    os_error_ns: int | None = None  #: largest distance of an OS clock from true time
+    os_spread_ns: int | None = None  #: largest offset between two OS clocks
+    intervals: int = 0  #: members that state an error bound against UTC
+    intervals_missed: int = 0  #: those whose bound does not contain true time
 
 
 @dataclass(frozen=True, slots=True)
@@ -83,7 +87,7 @@ class Totals:
     bytes: int  #: in all datagrams
     largest: int  #: bytes of the largest datagram
     messages: int  #: application messages of all members
-    clocks_backward: int  #: how often a clock went back after the first synchronisation: must be 0
+    clocks_backward: int  #: how often a clock went back after the first synchronisation, unless an operator moved it: must be 0
     clocks_backward_faulty: int  #: the same for faulty members
     timestamps: int  #: timestamps issued
     timestamps_backward: int  #: timestamps that were not above the previous one: must be 0
@@ -100,6 +104,8 @@ class Totals:
     refused_troubled: int = 0  #: the same from troubled members
     refused_faulty: int = 0  #: the same from faulty members
     refused_gossip: int = 0  #: timestamps in datagrams that were refused for drift
+    joint_steps: int = 0  #: most steps that a member made together with the whole flock
+    orders_refused: int = 0  #: orders to move the flock that the ordered member refused
 
 
 @dataclass(frozen=True, slots=True)
@@ -128,6 +134,7 @@ class MemberOutcome:
     joined_s: float | None = None  #: seconds from the start of its process to its first synchronisation
     clock_suspects_itself: bool = False  #: because its clock has refused the timestamps of many others
     accuses: tuple[int, ...] = ()  #: members that it considers wrong
+    epoch: int = 0  #: of its clock
 
 
 @dataclass(frozen=True, slots=True)

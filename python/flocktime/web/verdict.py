@@ -7,7 +7,7 @@ from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from flocktime._common.errors import clean
-from flocktime.flock.problems import problems
+from flocktime.flock.problems import distance_text, problems
 from flocktime.flock.status import FlockStatus
 from flocktime.web.clocks import ClockRow, duration, lacks_votes
 
@@ -56,6 +56,8 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     elif status.state == "joining" or not status.voters:
         reason = "This takes 10 to 20 seconds after the start of a member."
         verdict = Verdict("unknown", ("The clocks are being compared.", "", ""), reason)
+    elif "reference" in found:
+        verdict = _far_from_reference(status, rows, found.pop("reference"))
     else:
         verdict = _good(rows)
     said = ("suspects itself", ("wrong", tuple(suspect.name for suspect in status.wrong))) if wrong else ()
@@ -88,6 +90,15 @@ def _several_wrong(wrong: Sequence[ClockRow], rows: Sequence[ClockRow]) -> Verdi
     title = (f"{len(wrong)} clocks are wrong: ", f"{names} and {more} more" if more > 0 else names, f".{_others(rows)}")
     remedy = "Set the clocks of their hosts right, then restart their services."
     return Verdict("wrong", title, f"{_closeness(rows)} They outvote the wrong ones.", remedy)
+
+
+def _far_from_reference(status: FlockStatus, rows: Sequence[ClockRow], problem: str) -> Verdict:
+    distance_us = status.reference_us or 0.0
+    is_utc = status.reference is not None and status.reference.anchors == "followed"
+    side = f"{'behind' if distance_us > 0 else 'ahead of'} {'UTC' if is_utc else 'most OS clocks'}"
+    title = f"The whole flock is {duration(distance_us)} {side}."
+    reason = f"Its members agree with each other. {_closeness(rows)}"
+    return Verdict("wrong", (title, "", ""), reason, f"{problem.removeprefix(f'{distance_text(status)}. ')}.")
 
 
 def _undecided(rows: Sequence[ClockRow]) -> Verdict:

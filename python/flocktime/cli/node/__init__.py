@@ -61,6 +61,25 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="measure and report only, for hosts that NTP or PTP synchronises",
     )
     add(
+        "--until-ready",
+        choices=("os", "raise"),
+        default="os",
+        help="until the first synchronisation, timestamps of the host page follow the OS clock (os), or now() raises NotReady "
+        "(raise). Use raise if this host may start with a wrong clock (default: os)",
+    )
+    add(
+        "--min-drift",
+        type=number(0.005, 86_400),
+        default=0.1,
+        metavar="SECONDS",
+        help="the drift limit after synchronisation: how far ahead a received timestamp may be (default: 0.1)",
+    )
+    add(
+        "--no-auto-step",
+        action="store_true",
+        help="do not support a step forward when the flock is far behind its reference; only flocktime move makes one",
+    )
+    add(
         "--anchor",
         choices=("auto", "always", "never"),
         default="auto",
@@ -120,6 +139,9 @@ def run(options: argparse.Namespace) -> int:
                 page=options.page,
                 round=options.round,
                 epoch=options.epoch,
+                until_ready=options.until_ready,
+                min_drift=options.min_drift,
+                auto_step=not options.no_auto_step,
             )
     except (ClockError, ValueError) as error:
         raise CommandError(str(error)) from None
