@@ -276,7 +276,9 @@ class Flock(Single):
         self._member.rotate(decoded_keys(key))
 
     def header(self, to: str) -> str:
-        """A header for a message to another member: a packet with a new timestamp, as text of 224 characters.
+        """A header for a message to another member: a packet with a new timestamp, as ASCII text.
+
+        The text has 224 characters, or 246 while this member announces a joint step.
 
         Args:
             to: a name for the receiver, 1 to 255 bytes of UTF-8; always the same name for the same process.

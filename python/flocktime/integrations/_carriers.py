@@ -13,7 +13,8 @@ if TYPE_CHECKING:
 
 #: The name of the header, in lower case as in ASGI and HTTP/2. Its value is ``Timestamp.to_hex()``, 32 characters.
 HEADER: Final = "flocktime"
-#: The name of the second header of a flock. Its value is ``Flock.header()`` or ``Flock.reply()``, 224 characters.
+#: The name of the second header of a flock. Its value is ``Flock.header()`` or ``Flock.reply()``: 224 characters, or 246
+#: while the member announces a joint step.
 FLOCK_HEADER: Final = "flocktime-flock"
 HEADER_NAMES: Final[dict[str | bytes, str]] = {
     HEADER: HEADER,
