@@ -73,6 +73,18 @@ def test_manifests() -> None:
         kubernetes.validate(each, KUBERNETES, strict=True)
 
 
+def test_the_readiness_probe() -> None:
+    """It asks the node's status address, and members find each other before they are ready."""
+    (container,) = manifests()["DaemonSet"]["spec"]["template"]["spec"]["containers"]
+    node = node_options(container["args"][0])
+    program, *arguments = container["readinessProbe"]["exec"]["command"]
+    probe = _parser().parse_args(arguments)
+    assert (program, arguments[0], probe.address) == ("flocktime", "status", node.status)
+    assert probe.max_distance is None  # with a limit, all members would fail together
+    assert node.until_ready == "raise"
+    assert manifests()["Service"]["spec"]["publishNotReadyAddresses"] is True
+
+
 def test_pods_share_a_page() -> None:
     """The service mounts what the node mounts, is in its group, and opens the page that it publishes on."""
     publisher, service = (manifests()[kind]["spec"]["template"]["spec"] for kind in ("DaemonSet", "Deployment"))

@@ -25,7 +25,7 @@ from flocktime.integrations.prometheus import FlocktimeCollector, record
 from flocktime.testing import SkewedSource
 from tests.docs.test_docs import blocks
 from tests.support import ROOT, environment, needs_compiled_backend
-from tests.unit.flocks import until
+from tests.unit.flocks import flocks, status_with, together, until
 
 WORKERS = 3
 TIMEOUT_S = 60
@@ -118,8 +118,10 @@ def test_a_flock_on_a_page(tmp_path: Path) -> None:
 def test_the_alert_rules(tmp_path: Path) -> None:
     """Prometheus accepts the rules of the runbook, and they use metrics that exist."""
     rules = block("runbook-wrong-clock.md", "alert:")
-    with Flock() as flock:
-        names = {name.partition("{")[0] for name in flock.metrics()}
+    with flocks(4) as members:  # a lone member has no distance from a reference
+        together(members)
+        status_with(members[0], lambda status: status.reference_us is not None)
+        names = {name.partition("{")[0] for name in members[0].metrics()}
     assert set(re.findall(r"flocktime_\w+", rules)) <= names
     file = tmp_path / "rules.yml"
     file.write_text(rules, encoding="utf-8")

@@ -23,11 +23,12 @@ from flocktime.flock import Flock, FlockStatus, new_key
 from flocktime.testing import SkewedSource
 from tests.support import ROOT, environment, needs_compiled_backend
 from tests.unit.flocks import ROUND_S, TIMEOUT_S, until
+from tests.unit.test_flock_reference import HOUR_S, is_right, off_by
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
 RUNBOOK = (ROOT / "docs" / "runbook-wrong-clock.md").read_text(encoding="utf-8")
-ASK, ADVANCE, VERIFY = re.findall(r"^```sh\n(.*?)^```", RUNBOOK, re.MULTILINE | re.DOTALL)
+ASK, ADVANCE, VERIFY, SHOW_MOVE, MOVE = re.findall(r"^```sh\n(.*?)^```", RUNBOOK, re.MULTILINE | re.DOTALL)
 
 KEY = new_key(1)
 YEAR_2051 = Clock(source=SkewedSource(offset=25 * 365.25 * 86_400.0))
@@ -72,26 +73,25 @@ class Member:
 class Shell:
     """Runs the commands of the runbook, like an operator of this cluster."""
 
-    def __init__(self, folder: Path, members: list[Member]) -> None:
+    def __init__(self, folder: Path, addresses: list[str]) -> None:
         command = folder / "flocktime"
         # The only addition to the runbook: the rounds of the members, which are short.
-        command.write_text(
-            f'#!/bin/sh\n[ "$1" = node ] && set -- "$@" --round {ROUND_S}\nexec "{sys.executable}" -P -m flocktime "$@"\n'
-        )
+        add_round = f'case "$1" in node | move) set -- "$@" --round {ROUND_S} ;; esac'
+        command.write_text(f'#!/bin/sh\n{add_round}\nexec "{sys.executable}" -P -m flocktime "$@"\n')
         command.chmod(0o755)
         self._keys, self._peers = folder / "keys", folder / "peers"
         self._keys.write_text(KEY)
         self._keys.chmod(0o600)
-        self._peers.write_text("".join(f"{member.address}\n" for member in members))
+        self._peers.write_text("".join(f"{address}\n" for address in addresses))
         self._path = os.pathsep.join([str(folder), os.environ["PATH"]])
 
     def environment(self, **values: str) -> dict[str, str]:
         given = {"PEERS_FILE": str(self._peers), "KEY_FILE": str(self._keys), "LISTEN": "127.0.0.1:0", "COLUMNS": "200"}
         return environment(PATH=self._path, **given, **values)
 
-    def run(self, text: str, member: Member) -> tuple[int, str]:
-        """Run a command for one member. Return its exit code and its output."""
-        env = self.environment(STATUS=member.status_address)
+    def run(self, text: str, member: Member | None = None) -> tuple[int, str]:
+        """Run a command for one member, or for the whole flock. Return its exit code and its output."""
+        env = self.environment() if member is None else self.environment(STATUS=member.status_address)
         done = subprocess.run(["/bin/sh", "-c", text], env=env, capture_output=True, text=True, timeout=60, check=False)
         assert done.stderr == ""
         return done.returncode, done.stdout
@@ -136,7 +136,7 @@ def cluster(tmp_path: Path) -> Iterator[tuple[list[Member], Shell]]:
         for member in members:
             member.tell(peers=[other.address for other in members if other is not member])
         until(lambda: all(member.status().state == "synchronised" for member in members))
-        yield members, Shell(tmp_path, members)
+        yield members, Shell(tmp_path, [member.address for member in members])
 
 
 def is_poisoned(member: Member) -> bool:
@@ -168,6 +168,21 @@ def test_the_runbook_repairs_a_cluster(cluster: tuple[list[Member], Shell]) -> N
             code, output = shell.run(VERIFY, member)
             assert (code, "epoch 1" in output, "warning" in output) == (0, True, False)
     assert max(poisoned) < min(member.now() for member in members)
+
+
+def test_the_runbook_moves_a_flock(tmp_path: Path) -> None:
+    """A flock is three hours ahead. The first command of step 7 changes nothing, and the second one brings it back."""
+    with off_by(3 * HOUR_S, key=KEY) as members:
+        shell = Shell(tmp_path, [str(member.address) for member in members])
+        code, output = shell.run(SHOW_MOVE)
+        assert code == 0
+        assert output.splitlines()[-1] in RUNBOOK
+        assert not any(is_right(member.clock) for member in members)
+        before = max(member.clock.now() for member in members)
+        code, output = shell.run(MOVE)
+        assert (code, "Done" in output) == (0, True)
+        until(lambda: all(member.clock.epoch and is_right(member.clock) for member in members))
+        assert before < min(member.clock.now() for member in members)
 
 
 def test_a_low_epoch_has_no_effect(cluster: tuple[list[Member], Shell]) -> None:
