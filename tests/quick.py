@@ -33,6 +33,7 @@ EXCEPT = [
     "stream/test_sources.py",
     "stream/test_sql.py",
     "unit/test_docstrings.py",
+    "unit/test_flock_reference.py",
 ]
 
 

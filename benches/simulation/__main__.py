@@ -36,7 +36,7 @@ def options(arguments: Sequence[str] | None = None) -> argparse.Namespace:
     parser.add_argument(
         "--latencies", metavar="DIR", help="measured round trips; scenarios that need them are skipped without"
     )
-    parser.add_argument("--large", action="store_true", help="flocks of 1,000 and 10,000 as well: minutes a seed")
+    parser.add_argument("--large", action="store_true", help="large flocks and long runs as well: minutes a seed")
     parser.add_argument("--json", type=Path, metavar="FILE", help="write every value of every seed")
     found = parser.parse_args(arguments)
     if not 1 <= found.seeds <= 1000:

@@ -5,18 +5,20 @@ from __future__ import annotations
 import json
 import os
 import signal
+import socket
 import subprocess
 import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
+from datetime import timedelta
 from pathlib import Path
 from typing import Any
 
 import pytest
 
-from flocktime import Clock
+from flocktime import Clock, NotReady
 from tests.cli.node_processes import PATIENCE_S, node
 from tests.support import environment, needs_compiled_backend
 from tests.unit.flocks import flocks, until
@@ -29,7 +31,7 @@ pytestmark = [
 #: Opens a page. For each input line it prints a timestamp, together with the raw monotonic clock that all processes share.
 FOLLOWER = """
 import json, sys, time
-from flocktime import Clock
+from flocktime import Clock, NotReady
 clock = Clock.open(sys.argv[1])
 last = clock.now()
 def raw(): return time.clock_gettime_ns(time.CLOCK_MONOTONIC_RAW)
@@ -138,6 +140,23 @@ def test_processes_follow_a_node_through_its_death(tmp_path: Path) -> None:
         readings = [follower.read() for follower in followers]
         assert {reading.discipline for reading in readings} == {"detached"}
         assert max(reading.timestamp for reading in readings) < Clock.open(page).now().to_hex()
+
+
+def test_a_node_refuses_timestamps_until_it_is_ready(tmp_path: Path) -> None:
+    """With ``--until-ready raise``, clocks of the page raise while the peers do not answer. ``--min-drift`` reaches them too."""
+    page, peers = tmp_path / "page", tmp_path / "peers"
+    with socket.socket(type=socket.SOCK_DGRAM) as silent, flocks(3) as members:
+        silent.bind(("127.0.0.1", 0))
+        peers.write_text(f"127.0.0.1:{silent.getsockname()[1]}")
+        options = ["--until-ready=raise", "--min-drift=0.3", "--no-auto-step", f"--peers-file={peers}"]
+        with node(*_arguments([], page), *options) as running:
+            clock = Clock.open(page)
+            with pytest.raises(NotReady):
+                clock.now()
+            peers.write_text("\n".join(str(member.address) for member in members))
+            running.wait_state("synchronised")
+            until(lambda: clock.max_drift == timedelta(seconds=0.3))
+            assert clock.now() < clock.now()
 
 
 def test_a_paused_node_is_replaced(tmp_path: Path) -> None:

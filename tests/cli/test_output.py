@@ -112,7 +112,7 @@ def test_closed_streams(arguments: list[str], code: int) -> None:
         (OSError("no room"), "no room"),
     ],
 )
-@pytest.mark.parametrize("name", ["status", "inspect", "replay", "sim", "demo", "bench", "node"])
+@pytest.mark.parametrize("name", ["status", "inspect", "replay", "sim", "demo", "bench", "node", "move"])
 def test_failures_are_not_results(
     name: str, error: Exception, said: str, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:

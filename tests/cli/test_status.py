@@ -27,7 +27,7 @@ from flocktime.cli.node.server import StatusServer
 from flocktime.cli.status import InvalidStatus, Unreachable, ask, parse_status
 from flocktime.cli.tcp import Address, parse_address
 from flocktime.events import waiting
-from flocktime.flock import Flock
+from flocktime.flock import Flock, ReferenceStatus
 from tests.addresses import refusing_server
 from tests.cli.statuses import FULL
 from tests.support import environment
@@ -143,6 +143,18 @@ def test_exit_codes_of_a_monitoring_node(code: int, changed: dict[str, Any]) -> 
         assert main(["status", where, "--json"]) == code
 
 
+@pytest.mark.parametrize("reference_us", [-2e6, 2e6])
+@pytest.mark.parametrize(("flags", "code"), [([], 0), (["--max-distance=2"], 0), (["--max-distance=1.9"], 1)])
+def test_the_distance_from_the_reference(
+    reference_us: float, flags: list[str], code: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """It is always a warning. It fails the command only on request, because all members would fail their health checks."""
+    far = replace(FULL, reference_us=reference_us, reference=ReferenceStatus("absent", reference_us, 4, 4, 0))
+    with server(json.dumps(far.as_dict()).encode()) as where:
+        assert main(["status", where, *flags]) == code
+    assert re.search(r"^warning +the flock's time is 2.000 s", capsys.readouterr().out, re.MULTILINE)
+
+
 @pytest.mark.parametrize(
     ("content", "message"),
     [
@@ -241,7 +253,7 @@ def test_every_field_is_checked(name: str, wrong: object) -> None:
     fits_anything = {"io"} if isinstance(wrong, dict) else set()
     if name in fits_anything:
         return
-    with pytest.raises(InvalidStatus, match=r"FlockStatus|PeerStatus|UtcEstimate"):
+    with pytest.raises(InvalidStatus, match=r"FlockStatus|PeerStatus|UtcEstimate|ReferenceStatus|JointStep"):
         parse_status({**json.loads(json.dumps(FULL.as_dict())), name: wrong})
 
 

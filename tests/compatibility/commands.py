@@ -19,7 +19,7 @@ CALLS = [
     "inspect 5", "inspect nonsense", "key", "key new", "replay", "replay missing.log", "replay --sample", "status", "status PORT",
     "tail missing.json", "deskew", "deskew missing.json",
 ]  # fmt: skip
-CALLS_OF_CORE = ["node", "sim", "sim --scenario=nonsense", "sim --scenario=lan-8 --seconds=20"]
+CALLS_OF_CORE = ["node", "sim", "sim --scenario=nonsense", "sim --scenario=lan-8 --seconds=5"]
 
 
 class _Parsing(BaseException):

@@ -106,7 +106,7 @@ class TestLimitsCanBeMissed:
     def test_by_a_run_that_ends_too_soon(self) -> None:
         """A member that is not synchronised again by the end misses the limit."""
         scenario = find_scenario("restart")
-        assert "all synchronised again after" in missed(scenario, run_of(scenario, seconds=115))
+        assert "all synchronised again after" in missed(scenario, run_of(scenario, seconds=112))
 
     def test_by_a_partition_until_the_end(self) -> None:
         """Halves that are still apart when the run ends miss the limits."""

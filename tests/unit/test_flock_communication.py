@@ -13,6 +13,7 @@ import pytest
 
 from flocktime import DriftError, EpochError, FlockError, HeaderError, InvalidKey, Timestamp
 from flocktime.flock import Flock, FlockStatus, new_key
+from flocktime.flock.problems import problems
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together, until
@@ -269,6 +270,24 @@ def _drained(semaphore: threading.Semaphore) -> int:
     while semaphore.acquire(blocking=False):
         pass
     return 0
+
+
+def test_peers_that_register_late() -> None:
+    """A callable that finds no peer is called again long before ``resolve_every`` has passed."""
+    with flocks(3) as members:
+        answers = iter([[], []])
+        addresses = [str(member.address) for member in members]
+        with Flock("127.0.0.1:0", lambda: next(answers, addresses), round=ROUND_S, resolve_every=3600) as late:
+            status_with(late, lambda status: status.peers_heard == 3)
+
+
+def test_a_member_that_is_cut_off_says_so() -> None:
+    """It has heard its peers, and then hears none."""
+    with flocks(4) as members:
+        together(members)
+        for member in members[1:]:
+            member.close()
+        until(lambda: "this member is cut off" in problems(members[0].status()).get("silence", ""))
 
 
 def test_set_peers_is_all_or_nothing() -> None:

@@ -6,7 +6,9 @@ import threading
 import time
 from collections import Counter
 from collections.abc import Iterator
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, contextmanager
+from datetime import timedelta
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -31,7 +33,9 @@ def off_by(offset_s: float, count: int = 4, page: Path | None = None, **given: A
     options = {"round": ROUND_S, "anchor": False, "auto_step": False, "key": KEY, **given}
     with ExitStack() as stack:
         members = [
-            stack.enter_context(Flock("127.0.0.1:0", name=f"host-{at}", source=source, page=None if at else page, **options))
+            stack.enter_context(
+                Flock("127.0.0.1:0", name=f"host-{at}", source=source, page=None if at else page, **options)
+            )
             for at, source in enumerate(sources)
         ]
         introduce(members)
@@ -132,7 +136,9 @@ def test_hosts_that_disagree_are_no_reference() -> None:
     """The order is refused with the number of clocks that agree."""
     sources = [SkewedSource() for _ in range(4)]
     with ExitStack() as stack:
-        members = [stack.enter_context(Flock("127.0.0.1:0", source=each, round=ROUND_S, anchor=False)) for each in sources]
+        members = [
+            stack.enter_context(Flock("127.0.0.1:0", source=each, round=ROUND_S, anchor=False)) for each in sources
+        ]
         introduce(members)
         together(members)
         for hours, source in enumerate(sources, 1):
@@ -183,3 +189,13 @@ def test_the_command_needs_the_key(capsys: pytest.CaptureFixture[str]) -> None:
         assert main(["move", "--yes", "--listen=127.0.0.1:0", f"--round={ROUND_S}", *peers]) == 1
         assert "no reply came" in capsys.readouterr().err
         assert not is_right(members[0].clock)
+
+
+def test_a_member_that_ends_during_a_step() -> None:
+    """Its clock accepts the timestamps of members that have stepped, but not for ever."""
+    with off_by(-HOUR_S) as members, ThreadPoolExecutor() as pool:
+        leaving = members[3]
+        pool.submit(members[0].move_to_reference)
+        until(lambda: leaving.clock.max_drift > timedelta(minutes=59) or leaving.status().counters["joint_steps"])
+        leaving.close()
+        assert leaving.clock.max_drift <= timedelta(seconds=1)

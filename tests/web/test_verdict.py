@@ -7,7 +7,7 @@ from typing import Any
 
 import pytest
 
-from flocktime.flock import FlockStatus, PeerStatus
+from flocktime.flock import FlockStatus, PeerStatus, ReferenceStatus
 from flocktime.web.clocks import clock_rows, duration
 from flocktime.web.verdict import Verdict, judge
 from tests.cli.statuses import ALONE, PEER
@@ -37,12 +37,12 @@ def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
         (
             verdict(replace(ALONE, name="gateway", state="joining"), NEW, NEW),
             *("unknown", "The clocks are being compared."),
-            *("This takes 10 to 20 seconds after the start of a member.", ""),
+            *("This takes 3 to 20 seconds after the start of a member.", ""),
         ),
         (
             verdict(TOGETHER, SILENT, SILENT, voters=0),  # for a round after its own clock has jumped
             *("unknown", "The clocks are being compared."),
-            *("This takes 10 to 20 seconds after the start of a member.", ""),
+            *("This takes 3 to 20 seconds after the start of a member.", ""),
         ),
         (verdict(TOGETHER, GOOD, GOOD, GOOD), "good", "All 4 clocks agree.", IN_QUORUM, ""),
         (verdict(TOGETHER, GOOD, GOOD, GOOD, SILENT), "good", "4 clocks agree. 1 not heard.", IN_QUORUM, ""),
@@ -185,3 +185,19 @@ def test_peers_have_the_names_that_they_were_given_by() -> None:
 def test_durations(us: float, text: str) -> None:
     """The unit is the largest one that is filled, also after rounding."""
     assert duration(us, sign=True).replace("\xa0", " ") == text
+
+
+@pytest.mark.parametrize(
+    ("anchors", "distance_us", "title"),
+    [
+        ("absent", HOUR_US, "The whole flock is 1 h behind most OS clocks."),
+        ("followed", -HOUR_US, "The whole flock is 1 h ahead of UTC."),
+    ],
+)
+def test_a_flock_that_is_far_from_its_reference(anchors: Any, distance_us: float, title: str) -> None:
+    """The page blames the flock and none of its hosts, and names the command."""
+    peer = replace(GOOD, os_offset_us=distance_us)
+    reference = ReferenceStatus(anchors, distance_us, clocks=4, agreeing=4, confirming=0)
+    found = verdict(TOGETHER, peer, peer, peer, os_offset_us=distance_us, reference_us=distance_us, reference=reference)
+    assert (found.tone, "".join(found.title)) == ("wrong", title)
+    assert found.remedy.endswith("run flocktime move.")

@@ -67,7 +67,9 @@ def run(options: argparse.Namespace) -> int:
             if not options.yes:
                 _say("Nothing was changed. If the reference is right, run this command again with --yes.")
                 return 0
-            _say(f"Announcing the step, which takes {30 * options.round:g} s. Interrupting the command does not cancel it.")
+            _say(
+                f"Announcing the step, which takes {30 * options.round:g} s. Interrupting the command does not cancel it."
+            )
             flock.move_to_reference()
         except FlockError as error:
             print(f"flocktime move: {error}", file=sys.stderr)
@@ -109,7 +111,9 @@ def _findings(status: FlockStatus) -> list[str]:
             "the flock."
         )
         if reference.confirming and status._is_far_from_reference:
-            lines.append(f"Clocks that confirm the flock's time instead: {reference.confirming}. Check which side is right.")
+            lines.append(
+                f"Clocks that confirm the flock's time instead: {reference.confirming}. Check which side is right."
+            )
     return lines
 
 

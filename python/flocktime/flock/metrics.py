@@ -70,7 +70,9 @@ def _former(status: FlockStatus) -> dict[str, float | None]:
     values |= {"stamps_ahead_us": status.timestamps_ahead_us, "namesakes": len(status.duplicate_names)}
     values |= {"peers_heard": status.peers_heard, "peers_wrong": len(status.wrong)}
     values |= {f"state_{state}": state == status.state for state in get_args(FlockState)}
-    values |= {f"{name}_total": count for name, count in status.counters.items() if name not in ("jumps", "joint_steps")}
+    values |= {
+        f"{name}_total": count for name, count in status.counters.items() if name not in ("jumps", "joint_steps")
+    }
     for name, count in status.io.items():
         if type(count) is int:  # the others are flags and texts
             values["io_unsupported_peers" if name == "unsupported_peers" else f"io_{name}_total"] = count

@@ -99,8 +99,7 @@ def problems(status: FlockStatus) -> dict[Hashable, str]:
         found["duplicate names"] = text
     if status.suspects_itself and status._is_wrong:
         found["suspects itself"] = f"this host's clock is probably wrong: it {_distance(status)} most others"
-    if status.reference is not None:
-        found |= _reference_problems(status, status.reference)
+    found |= _reference_problems(status)
     awaits_epoch = status.step is not None and status.step.begins_epoch
     if status.timestamps_ahead_us > _MAX_AHEAD_US and not awaits_epoch:
         ahead = span(status.timestamps_ahead_us)
@@ -164,8 +163,10 @@ def replaced_text(process: int) -> str:
     return f"process {process} now publishes on the host page, because this process was paused for too long"
 
 
-def _reference_problems(status: FlockStatus, reference: ReferenceStatus) -> dict[Hashable, str]:
+def _reference_problems(status: FlockStatus) -> dict[Hashable, str]:
     found: dict[Hashable, str] = {}
+    if (reference := status.reference) is None:
+        return found
     if status.step is not None and status.step.is_agreed:
         found["step", status.step.at_us] = _step_text(status.step)
     elif status._is_far_from_reference:

@@ -1,7 +1,7 @@
 """The scenarios in which a flock has to stay with real time, on ordinary hosts.
 
-An ordinary host has an oscillator that is tens of ppm off, under an OS clock that a time service keeps within milliseconds without
-stating an error bound, as systemd-timesyncd does.
+An ordinary host has an oscillator that is tens of ppm off, under an OS clock that a time service keeps within milliseconds
+without stating an error bound, as systemd-timesyncd does.
 """
 
 from __future__ import annotations
@@ -240,7 +240,9 @@ def _wrong_references() -> Iterator[Scenario]:
         faults=[_started_off(1), _shift(3 * _HOUR_S, from_s=430, to_s=440)],
     )
     down = _fault({"first": 1}, "restart", from_s=400, to_s=520)
-    yield surviving("half-wrong", "2 of 4 are an hour ahead, and a right one is down for 120 s", nodes=4, faults=[wrong(2), down])
+    yield surviving(
+        "half-wrong", "2 of 4 are an hour ahead, and a right one is down for 120 s", nodes=4, faults=[wrong(2), down]
+    )
     yield surviving(
         "wrong-host",
         "one wrong host has 3 of 4 members, and the right one is down for 120 s",
@@ -297,7 +299,11 @@ def _wrong_references() -> Iterator[Scenario]:
     )
     for name, description, fields in (
         ("pause-in-slew", "is paused for 60 s", {"faults": [_fault({"last": 1}, "pause", from_s=600, to_s=660)]}),
-        ("cut-in-slew", "is cut off for 5 minutes", {"partitions": [{"from_s": 600, "to_s": 900, "members": {"last": 1}}]}),
+        (
+            "cut-in-slew",
+            "is cut off for 5 minutes",
+            {"partitions": [{"from_s": 600, "to_s": 900, "members": {"last": 1}}]},
+        ),
     ):
         yield surviving(
             name,

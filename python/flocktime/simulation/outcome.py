@@ -87,7 +87,8 @@ class Totals:
     bytes: int  #: in all datagrams
     largest: int  #: bytes of the largest datagram
     messages: int  #: application messages of all members
-    clocks_backward: int  #: how often a clock went back after the first synchronisation, unless an operator moved it: must be 0
+    #: how often a clock went back after the first synchronisation, unless an operator moved it: must be 0
+    clocks_backward: int
     clocks_backward_faulty: int  #: the same for faulty members
     timestamps: int  #: timestamps issued
     timestamps_backward: int  #: timestamps that were not above the previous one: must be 0

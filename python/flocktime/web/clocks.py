@@ -67,7 +67,11 @@ def _judged(status: FlockStatus, row: ClockRow, os_us: float | None, is_wrong: b
     is_far = row.offset_us is not None and abs(row.offset_us) - (row.error_us or 0.0) > status.max_drift_us
     if row.state == "silent" or not (is_far or is_wrong):
         return row
-    if not is_wrong and row.state == "no vote" and abs((row.offset_us or 0.0) - status._os_median_us) <= status.max_drift_us:
+    if (
+        not is_wrong
+        and row.state == "no vote"
+        and abs((row.offset_us or 0.0) - status._os_median_us) <= status.max_drift_us
+    ):
         return row  # it shows its OS clock, which agrees with the others although the flock does not
     # Before its first synchronisation, and without enough votes, a member cannot tell which clocks are right.
     can_judge = (status.steering or status.state == "monitoring") and status.state != "undecided"

@@ -54,7 +54,7 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     elif lacks_votes(status):
         verdict = _without_votes(rows)
     elif status.state == "joining" or not status.voters:
-        reason = "This takes 10 to 20 seconds after the start of a member."
+        reason = "This takes 3 to 20 seconds after the start of a member."
         verdict = Verdict("unknown", ("The clocks are being compared.", "", ""), reason)
     elif "reference" in found:
         verdict = _far_from_reference(status, rows, found.pop("reference"))

@@ -11,6 +11,7 @@ use crate::time_source::{Reading, SourceFailed, TimeSource};
 
 /// What clocks have to follow, as decided by a flock member once a round. By default they follow the base source.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
+#[allow(clippy::struct_excessive_bools, reason = "independent bits of the shared record")]
 pub struct Guidance {
     /// The flock's time, as this member knows it.
     pub discipline: Discipline,

@@ -38,7 +38,8 @@ fn guidance_is_read_as_published() {
         for (in_force, refuse) in [(false, false), (false, true), (true, false), (true, true)] {
             let discipline = Discipline { h0_ns: 1, l0_ns: -2, y: 3e-4, s: -0.05, u: 6e-6, slew_ns: 7 };
             let (error_ns, holdover) = (limit_us.map(|limit_us| 3 * limit_us), refuse);
-            let guidance = Guidance { discipline, in_force, limit_us, refuse, error_ns, holdover };
+            let raises_limit = in_force && limit_us.is_some();
+            let guidance = Guidance { discipline, in_force, limit_us, raises_limit, refuse, error_ns, holdover };
             assert!(steering.publish(&guidance));
             assert_eq!(steering.guidance(), guidance);
         }

@@ -113,6 +113,9 @@ impl Tether {
         self.hold = self.trust.judge(round, &reference, members.len() + 1, now_ns);
         let own_os_ns = round.os.offset_ns(now_ns);
         self.lateness.update(round, &reference, self.hold, self.trust.is_steady(), own_os_ns);
+        if self.is_beside_older() {
+            self.lateness.restart_wait(); // the operator gets the whole wait after an upgrade
+        }
         self.steer(round, &reference, decision);
         let evidence = self.evidence(round.settings, now_ns, &reference);
         self.stepping.agree(round, &evidence);
@@ -225,7 +228,7 @@ impl Tether {
 
     /// In how many rounds this member proposes a step, if the flock stays as late as it is.
     pub(crate) fn rounds_until_step(&self) -> Option<u32> {
-        self.lateness.rounds_left().filter(|_| !self.is_beside_older())
+        self.lateness.rounds_left()
     }
 
     /// What this member tells its peers.

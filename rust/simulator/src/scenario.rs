@@ -319,8 +319,12 @@ impl Fault {
         match self.kind {
             Kind::Move => Condition::Honest,
             Kind::OsShift { .. } | Kind::OsSlew { .. } | Kind::Sleep { .. } if is_shared => Condition::Honest,
-            Kind::OsShift { .. } | Kind::OsSlew { .. } | Kind::Sleep { .. } => Condition::Troubled,
-            Kind::OsSet { .. } | Kind::Pause | Kind::Restart => Condition::Troubled,
+            Kind::OsShift { .. }
+            | Kind::OsSlew { .. }
+            | Kind::Sleep { .. }
+            | Kind::OsSet { .. }
+            | Kind::Pause
+            | Kind::Restart => Condition::Troubled,
             _ => Condition::Faulty,
         }
     }

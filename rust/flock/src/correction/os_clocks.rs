@@ -6,6 +6,7 @@ use super::step::QUORUM;
 ///
 /// Offsets are relative to the flock's time, nanoseconds. An OS clock is known as the range in which its offset lies.
 #[derive(Clone, Copy, Debug, PartialEq)]
+#[allow(clippy::struct_field_names, reason = "the postfix is the unit")]
 pub struct OsClocks {
     /// Where most OS clocks are.
     most_ns: f64,

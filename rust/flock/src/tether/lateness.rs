@@ -75,6 +75,10 @@ impl Lateness {
         self.late_rounds = if is_late { self.late_rounds.saturating_add(1) } else { 0 };
     }
 
+    pub(super) fn restart_wait(&mut self) {
+        self.late_rounds = 0;
+    }
+
     pub(super) fn readiness(&self) -> Readiness {
         let margin = SUPPORT_MARGIN_ROUNDS.min(self.wait_rounds() / 2);
         match self.rounds_left() {

@@ -64,7 +64,7 @@ fn other_lengths_are_refused() {
     for kind in KINDS {
         let good = signed(&keyring, kind);
         for length in (0..=400).filter(|&length| length != SIZE) {
-            let mut bytes = good.to_vec();
+            let mut bytes = good.clone();
             bytes.resize(length, 0);
             for minor in 0..3 {
                 bytes.get_mut(3).into_iter().for_each(|byte| *byte = minor);

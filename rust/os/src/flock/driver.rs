@@ -11,6 +11,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use flocktime_core::grown;
+use flocktime_core::{Guidance, Steering};
 use flocktime_flock::packet::MAX_SIZE;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -57,6 +58,7 @@ impl Driver {
         // that waits for the end can use them.
         let ran = panic::catch_unwind(AssertUnwindSafe(move || self.drive()));
         shared.io.listening.store(false, Ordering::Relaxed);
+        end_raised_limit(&shared.steering);
         shared.transitions.end(match ran {
             Ok(Ok(())) => Status::Stopped,
             Ok(Err(failed)) => failed,
@@ -236,5 +238,14 @@ mod tests {
         assert_eq!(timeout(None, 1_000, 900, round), Duration::ZERO);
         assert_eq!(timeout(None, 0, u64::MAX, round), round);
         assert_eq!(timeout(Some(1_000), 1_000, 1_001, round), round);
+    }
+}
+
+/// Gives clocks their own drift limit back if the member ends during a joint step. Nothing else would lower it again.
+fn end_raised_limit(steering: &Steering) {
+    let guidance = steering.guidance();
+    if guidance.raises_limit {
+        let published = steering.publish(&Guidance { limit_us: None, raises_limit: false, ..guidance });
+        debug_assert!(published, "only this thread publishes");
     }
 }
