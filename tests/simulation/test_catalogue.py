@@ -140,3 +140,16 @@ def test_the_formula_for_rings(nodes: int, strides: tuple[int, ...], rng: Random
         mean = sum(values) / nodes
         spreads.append(math.dist(values, [mean] * nodes))
     assert (spreads[239] / spreads[199]) ** (1 / 40) == pytest.approx(contraction_of_ring(nodes, strides), abs=1e-4)
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_a_right_member_does_not_join_a_wrong_pair(seed: int) -> None:
+    """It hears only two members that are an hour ahead and agree with their OS clocks. They have made no step that it missed."""
+    pair = {"members": {"first": 2}}
+    faults = [
+        {**pair, "from_s": 300, "kind": {"os_shift": {"offset_s": 3600}}},
+        {**pair, "from_s": 400, "to_s": 430, "kind": "restart"},
+    ]
+    partitions = [{"members": {"first": 3}, "from_s": 390, "to_s": 500}, {**pair, "from_s": 390, "to_s": 470}]
+    data = {"nodes": 5, "seconds": 900, "clocks": {"kept_right": True}, "faults": faults, "partitions": partitions}
+    assert all(abs(member.timestamp_offset_us) < 100_000 for member in simulate(data, seed).members[2:])

@@ -108,7 +108,7 @@ GOOD: Mapping[str, Packet] = {
     "an anchor that was passed on three times": replace(EXAMPLE, flags=0x301),
     "flags that mean nothing yet": replace(EXAMPLE, flags=2**64 - 2),
     "minor version 2": replace(EXAMPLE, minor=2),
-    "an old flock that was moved back twice": replace(EXAMPLE, minor=2, flags=1 | 3600 << 16 | 2 << 32),
+    "an old flock that has stepped twice": replace(EXAMPLE, minor=2, flags=1 | 3600 << 16 | 2 << 32),
     "two hops from a member of minor version 1": replace(EXAMPLE, minor=2, flags=1 | 2 << 1),
     "a proposed step forward": replace(EXAMPLE, minor=2, flags=1 | HAS_STEP, appended=_step(120 * 10**9)),
     "an ordered step back, agreed": replace(EXAMPLE, minor=2, flags=0x31 | HAS_STEP, appended=_step(-(10**13))),

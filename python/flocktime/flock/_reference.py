@@ -20,8 +20,8 @@ class ReferenceStatus:
         os_median_us: the median of the OS clocks minus the flock's time, microseconds.
         clocks: the number of OS clocks that this member hears, its own included. Members on one host share a clock.
         agreeing: how many of them are within 256 ms of the median.
-        confirming: how many members' OS clocks are within 128 ms of the flock's time. The anchors' estimate counts as one more.
-            One such clock forbids an automatic step.
+        confirming: how many members' OS clocks are within 128 ms of the flock's time, or within half the distance to
+            most OS clocks. The anchors' estimate counts as one more. One such clock forbids an automatic step.
         hold: why this member does not follow the reference; ``None`` if it does. ``"unsteady"``: the reference is far, and
             has been there for less than 60 rounds; ``"cut"``: the member has lately lost many peers; ``"minority"``: they
             are still missing, and the reference is far; ``"anchors_lost"``: the OS clocks are no

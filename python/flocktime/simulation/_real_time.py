@@ -196,6 +196,14 @@ def _stepping() -> Iterator[Scenario]:
         traffic={"messages_per_s": 1},
         faults=[_fault({"share": 1}, {"sleep": {"for_s": _HOUR_S}}, from_s=1200)],
     )
+    yield stepping(
+        "sleep-apart",
+        "3 machines sleep for 5, 6 and 7 minutes",
+        _right_after(620, 3, 120),
+        nodes=3,
+        seconds=1200,
+        faults=[_fault({"list": [at]}, {"sleep": {"for_s": 300 + 60 * at}}, from_s=200) for at in range(3)],
+    )
     order = _fault({"first": 1}, "move", from_s=400)
     for name, offset_s, epochs in (("forward", -3 * _HOUR_S, 0), ("back", 3 * _HOUR_S, 1)):
         yield stepping(
@@ -222,9 +230,31 @@ def _wrong_references() -> Iterator[Scenario]:
     def wrong(count: int) -> dict[str, Any]:
         return _shift(_HOUR_S, {"last": count}, from_s=200)
 
-    for name, seconds in (("bad-server", 62), ("bad-server-5min", 300)):
+    for name, seconds in (("bad-server", 62), ("bad-server-5min", 300), ("bad-server-15min", 900)):
         bad = _shift(3 * _HOUR_S, {"first": 4}, from_s=200, to_s=200 + seconds)
-        yield surviving(name, f"a bad time server sets 4 of 5 hosts 3 h ahead for {seconds} s", nodes=5, faults=[bad])
+        description = f"a bad time server sets 4 of 5 hosts 3 h ahead for {seconds} s"
+        yield surviving(name, description, nodes=5, seconds=1200 + 2 * seconds, faults=[bad])
+    yield surviving(
+        "right-host-cut-off",
+        "a bad time server sets 3 of 4 hosts an hour ahead, and the fourth is cut off for 5 minutes",
+        nodes=4,
+        seconds=2400,
+        faults=[_shift(_HOUR_S, {"first": 3}, from_s=200, to_s=700)],
+        partitions=[{"from_s": 300, "to_s": 600, "members": {"last": 1}}],
+    )
+    yield surviving(
+        "step-withdrawn",
+        "a bad time server sets all hosts of a new flock an hour ahead, until the step is announced",
+        nodes=4,
+        faults=[_shift(_HOUR_S, from_s=40, to_s=105)],
+    )
+    yield surviving(
+        "bad-server-while-ahead",
+        "the flock has always been ahead, and all OS clocks are 3 h ahead for 5 minutes",
+        nodes=5,
+        seconds=_HOUR_S,
+        faults=[_started_off(1), _shift(3 * _HOUR_S, from_s=1200, to_s=1500)],
+    )
     yield surviving(
         "bad-server-for-all",
         "a bad time server sets all hosts of an hour-old flock 3 h ahead for 20 minutes",

@@ -195,7 +195,7 @@ impl Machine {
             return Timestamp::new(shown_us, 0, sent.node(), sent.epoch()).ok();
         }
         // If this member has missed a step back, it makes that step before it enters the new epoch.
-        let has_moved = packet.tether.is_some_and(|peer| peer.moves_back != self.tether.fields().moves_back);
+        let has_moved = packet.tether.is_some_and(|peer| peer.steps != self.tether.fields().steps);
         let is_far_behind = shown_us.saturating_sub(sent.physical_us()) as f64 * 1e3 > FAR_NS;
         (!(packet.synchronised_once && has_moved && is_far_behind)).then_some(sent)
     }

@@ -78,7 +78,7 @@ pub(crate) struct Tether {
     rate_error: f64,
     /// See [`TetherFields`].
     older_near: u8,
-    moves_back: u8,
+    steps: u8,
     trust: Trust,
     lateness: Lateness,
     pub(crate) stepping: Stepping,
@@ -111,7 +111,7 @@ impl Tether {
         self.older_near = older_near(round);
         let now_ns = decision.now.l_ns.saturating_add(self.flock_ns as i64);
         self.hold = self.trust.judge(round, &reference, members.len() + 1, now_ns);
-        let own_os_ns = round.os.offset_ns(now_ns);
+        let own_os_ns = round.os.offset_ns(decision.now.l_ns);
         self.lateness.update(round, &reference, self.hold, self.trust.is_steady(), own_os_ns);
         if self.is_beside_older() {
             self.lateness.restart_wait(); // the operator gets the whole wait after an upgrade
@@ -172,9 +172,13 @@ impl Tether {
         reference: &Reference,
         decision: &mut Decision,
     ) -> Option<i64> {
-        self.moves_back = catching_up::moves_back(members, self.moves_back);
+        self.steps = catching_up::steps(members, self.steps);
         let jump_ns = if round.joined {
-            catching_up::after_missed_step(members, reference, self.flock_ns, self.moves_back)
+            let slept_for = |late_ns| self.lateness.has_slept_for(late_ns);
+            catching_up::after_missed_step(members, reference, self.flock_ns, self.steps, slept_for).or_else(|| {
+                let may_step_alone = round.state == State::Undecided && round.settings.auto_step;
+                catching_up::after_sleep(reference, self.flock_ns, slept_for).filter(|_| may_step_alone)
+            })
         } else {
             catching_up::before_joining(round, decision, reference, self.flock_ns)
         }?;
@@ -182,7 +186,7 @@ impl Tether {
         if !round.joined {
             return None;
         }
-        self.stepped(jump_ns as i64);
+        self.stepped();
         Some(jump_ns as i64)
     }
 
@@ -205,9 +209,9 @@ impl Tether {
 
     /// Notes that this member has made a joint step. All members also stop their slew at that instant, which causes no skew.
     /// Otherwise they would brake for four minutes, and overshoot by 60 ms.
-    pub(crate) fn stepped(&mut self, by_ns: i64) {
+    pub(crate) fn stepped(&mut self) {
         (self.target_ns, self.slew, self.rate_error) = (0.0, 0.0, 0.0);
-        self.moves_back = self.moves_back.wrapping_add(u8::from(by_ns < 0));
+        self.steps = self.steps.wrapping_add(1);
         self.stepping.withdraw();
     }
 
@@ -236,7 +240,7 @@ impl Tether {
         TetherFields {
             older_near: self.older_near,
             confirmed_rounds: self.lateness.confirmed_rounds,
-            moves_back: self.moves_back,
+            steps: self.steps,
             announcement: self.stepping.announcement(),
         }
     }

@@ -63,6 +63,12 @@ impl Consensus {
         }
     }
 
+    /// Whether a clock confirms the flock's time against these clocks. The tolerance grows with the distance, because the slew
+    /// towards a wrong majority takes the flock away from the right clocks, by 128 ms in five minutes.
+    fn sides_with_flock(&self, offset_ns: f64) -> bool {
+        offset_ns.abs() <= CONFIRM_NS.max(self.distance_ns.abs() / 2.0)
+    }
+
     /// Whether three fifths of the clocks agree. A simple majority is not enough for a step: each member of a large flock hears
     /// only some of the others, so half of the flock would convince many.
     pub fn is_majority(&self) -> bool {
@@ -111,7 +117,8 @@ pub struct Reference {
     pub os: Consensus,
     /// The number of hosts.
     pub hosts: usize,
-    /// The number of clocks that confirm the flock's time: OS clocks, and the estimate of the anchors.
+    /// The number of clocks that confirm the flock's time, or are within half the distance of it: OS clocks, and the estimate of
+    /// the anchors.
     pub confirming: usize,
 }
 
@@ -137,7 +144,7 @@ impl Reference {
             anchors: Anchors::Absent,
             os,
             hosts: by_host.clocks,
-            confirming: clocks.iter().filter(|clock| clock.offset_ns.abs() <= CONFIRM_NS).count(),
+            confirming: clocks.iter().filter(|clock| os.sides_with_flock(clock.offset_ns)).count(),
         }
     }
 
@@ -149,7 +156,7 @@ impl Reference {
     #[must_use]
     pub fn with_anchors(self, utc_ns: Option<f64>) -> Self {
         let Some(utc_ns) = utc_ns else { return Self { anchors: Anchors::Contradictory, ..self } };
-        let confirming = self.confirming + usize::from(utc_ns.abs() <= CONFIRM_NS);
+        let confirming = self.confirming + usize::from(self.os.sides_with_flock(utc_ns));
         let may_outvote = self.os.is_kept() && self.os.kept >= MIN_OUTVOTING;
         let contradict = (utc_ns - self.os.median_ns).abs() > CONTRADICTION_NS;
         if may_outvote && contradict && self.os.median_ns.abs() < utc_ns.abs() {

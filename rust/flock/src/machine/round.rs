@@ -54,7 +54,7 @@ impl Machine {
         self.counters.jumps += 1;
         self.control.step_by(step.by_ns, now_ns);
         self.peers.stepped(step);
-        self.tether.stepped(step.by_ns);
+        self.tether.stepped();
         self.note_step(step.by_ns, host);
         self.schedule.end_round();
     }

@@ -27,7 +27,7 @@ const IS_AGREED: u64 = 1 << 5;
 const OLDER_NEAR: u32 = 1;
 const HOPS: u32 = 8;
 const CONFIRMED_ROUNDS: u32 = 16;
-const MOVES_BACK: u32 = 32;
+const STEPS: u32 = 32;
 const KINDS: [Kind; 3] = [Kind::Request, Kind::Reply, Kind::Note];
 
 /// The bytes of a packet with key id 0 and an empty tag. [`Keyring::seal`](crate::keyring::Keyring::seal) adds both.
@@ -75,7 +75,7 @@ pub fn encode(packet: &Packet) -> Result<Vec<u8>, Refusal> {
 fn tether_flags(fields: TetherFields) -> u64 {
     let mut flags = u64::from(fields.older_near) << OLDER_NEAR
         | u64::from(fields.confirmed_rounds) << CONFIRMED_ROUNDS
-        | u64::from(fields.moves_back) << MOVES_BACK;
+        | u64::from(fields.steps) << STEPS;
     if let Some(Announcement { step, is_agreed }) = fields.announcement {
         flags |= HAS_STEP;
         flags |= if step.is_ordered { IS_ORDERED } else { 0 };
@@ -177,7 +177,7 @@ impl<'a> Frame<'a> {
         Ok(Some(TetherFields {
             older_near: (flags >> OLDER_NEAR) as u8 & MAX_OLDER_NEAR,
             confirmed_rounds: (flags >> CONFIRMED_ROUNDS) as u16,
-            moves_back: (flags >> MOVES_BACK) as u8,
+            steps: (flags >> STEPS) as u8,
             announcement,
         }))
     }

@@ -96,8 +96,8 @@ pub struct TetherFields {
     pub older_near: u8,
     /// For how many rounds the reference has confirmed the flock's time.
     pub confirmed_rounds: u16,
-    /// How often an operator has moved the flock back, modulo 256.
-    pub moves_back: u8,
+    /// How many joint steps the flock has made, modulo 256.
+    pub steps: u8,
     /// The step that the sender supports.
     pub announcement: Option<Announcement>,
 }
@@ -159,13 +159,13 @@ impl Packet {
         // The sender's slew went on until the step, and ended there.
         let slewed_ns = (self.u * step.at_ns.saturating_sub(self.tx_l_ns) as f64) as i64;
         let moved_ns = step.by_ns.saturating_add(slewed_ns);
-        let moves_back = tether.moves_back.wrapping_add(u8::from(step.by_ns < 0));
+        let steps = tether.steps.wrapping_add(1);
         Some(Self {
             tx_l_ns: self.tx_l_ns.saturating_add(moved_ns),
             u: 0.0,
             os_offset_ns: self.os_offset_ns.saturating_sub(moved_ns),
             anchor: self.anchor.map(|anchor| Anchor { offset_ns: anchor.offset_ns.saturating_sub(moved_ns), ..anchor }),
-            tether: Some(TetherFields { moves_back, announcement: None, ..tether }),
+            tether: Some(TetherFields { steps, announcement: None, ..tether }),
             ..*self
         })
     }

@@ -37,23 +37,25 @@ pub(super) fn before_joining(
     (!near(os_ns, 0.0)).then_some(os_ns)
 }
 
-/// The jump of a member that was paused or cut off during a joint step: most members are at the reference, and this member is far
-/// from it.
+/// The jump of a member that was paused or cut off during a joint step, or whose machine has slept: most members are at the
+/// reference, and this member is far from it.
 ///
-/// A jump back begins an epoch, so it also needs the word of those members that an operator has moved them back. Otherwise a member
-/// whose oscillator has jumped ahead would raise the epoch of all others.
+/// That alone is also what a right member sees if it hears only members with wrong clocks. So those members must have made more
+/// steps than this one, unless `slept_for` says that sleep explains the jump.
 pub(super) fn after_missed_step(
     members: &[&Process],
     reference: &Reference,
     flock_ns: f64,
-    own_moves_back: u8,
+    own_steps: u8,
+    slept_for: impl Fn(f64) -> bool,
 ) -> Option<f64> {
     let reference_ns = flock_ns + reference.distance_ns;
     if reference_ns.abs() <= FAR_NS || !reference.is_clear() {
         return None;
     }
     let has_stepped = |member: &&Process| {
-        reference_ns > 0.0 || member.latest.tether.is_some_and(|fields| fields.moves_back != own_moves_back)
+        let is_later = |steps: u8| steps.wrapping_sub(own_steps).cast_signed() > 0;
+        slept_for(reference_ns) || member.latest.tether.is_some_and(|fields| is_later(fields.steps))
     };
     let offsets_ns =
         joined_near(members, reference_ns).filter(has_stepped).filter_map(|member| Some(member.offset?.ns));
@@ -62,10 +64,16 @@ pub(super) fn after_missed_step(
     (2 * offsets_ns.len() > joined).then(|| median(&offsets_ns))
 }
 
-/// How often this member's time was moved back, according to most members that show the same time.
-pub(super) fn moves_back(members: &[&Process], own: u8) -> u8 {
+/// The jump of a member that finds no majority for any time, because the machines have slept for different durations.
+pub(super) fn after_sleep(reference: &Reference, flock_ns: f64, slept_for: impl Fn(f64) -> bool) -> Option<f64> {
+    let reference_ns = flock_ns + reference.distance_ns;
+    (reference_ns > FAR_NS && reference.has_majority() && slept_for(reference_ns)).then_some(reference_ns)
+}
+
+/// How many joint steps have led to this member's time, according to most members that show the same time.
+pub(super) fn steps(members: &[&Process], own: u8) -> u8 {
     let mut counts: Vec<u8> =
-        joined_near(members, 0.0).filter_map(|member| Some(member.latest.tether?.moves_back)).collect();
+        joined_near(members, 0.0).filter_map(|member| Some(member.latest.tether?.steps)).collect();
     counts.push(own);
     counts.sort_unstable();
     counts[counts.len() / 2]

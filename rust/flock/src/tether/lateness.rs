@@ -4,6 +4,7 @@
 //! apart: a flock that started before its time service is young, and a machine that has slept knows it. So the flock waits for as long
 //! as its time had been confirmed before.
 
+use super::trust::MAX_COUNTED;
 use super::{Hold, Round};
 use crate::correction::{CONFIRM_NS, Reference};
 
@@ -29,19 +30,23 @@ pub(super) enum Readiness {
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Lateness {
-    /// For how many rounds the reference has confirmed the flock's time, at most [`MAX_WAIT_ROUNDS`].
+    /// For how many rounds the reference has confirmed that the flock is not late, at most [`MAX_WAIT_ROUNDS`].
     pub(super) confirmed_rounds: u16,
     /// For how many consecutive rounds the flock has been late by the same amount, without a doubt.
     late_rounds: u16,
-    /// How long the machine had slept in total when its OS clock last confirmed the flock's time, nanoseconds.
+    /// How long the machine had slept in total when its OS clock last confirmed this member's time, and how long it has slept
+    /// since then, nanoseconds.
     slept_ns: Option<u64>,
-    /// Whether sleep since then explains the distance.
+    slept_since_ns: u64,
+    /// How many clocks were heard when one of them last forbade a step; zero once that veto has ended.
+    vetoed_among: usize,
+    /// Whether sleep explains the distance.
     has_slept: bool,
 }
 
 impl Lateness {
     /// Adds a round. `is_steady`: the reference is where it was in the previous round. `own_os_ns` is this member's OS clock minus
-    /// the flock's time.
+    /// its disciplined clock.
     pub(super) fn update(
         &mut self,
         round: Round<'_>,
@@ -50,7 +55,8 @@ impl Lateness {
         is_steady: bool,
         own_os_ns: f64,
     ) {
-        if round.joined && reference.distance_ns.abs() <= CONFIRM_NS {
+        // A flock that is ahead has not started before its time service either.
+        if round.joined && reference.distance_ns <= CONFIRM_NS {
             self.confirmed_rounds += 1;
         }
         // Right after a sleep, the latest packets of the peers are from before it, and still confirm the flock's time.
@@ -59,20 +65,38 @@ impl Lateness {
         }
         self.confirmed_rounds = self.confirmed_rounds.max(age_of_flock(round)).min(MAX_WAIT_ROUNDS);
 
-        let slept_ns = round.os.slept_ns.saturating_sub(*self.slept_ns.get_or_insert(round.os.slept_ns)) as f64;
-        self.has_slept = slept_ns > CONFIRM_NS && (reference.distance_ns - slept_ns).abs() <= SLEEP_ERROR_NS;
+        self.slept_since_ns = round.os.slept_ns.saturating_sub(*self.slept_ns.get_or_insert(round.os.slept_ns));
+        self.has_slept = self.has_slept_for(reference.distance_ns);
         // The holds of `Trust` end by themselves, but a partition may last longer.
         let hears_the_flock = matches!(hold, None | Some(Hold::Unsteady)) && !round.partners.are_many_silent();
+        let is_vetoed = self.is_vetoed(reference);
         let is_late = round.joined
             && round.settings.auto_step
             && reference.is_far()
             && reference.distance_ns > 0.0
             && reference.has_majority()
-            // One clock that confirms the flock's time forbids the step: it may be the only one that the bad server has not set.
-            && reference.confirming == 0
+            && !is_vetoed
             && is_steady
             && (hears_the_flock || self.has_slept);
         self.late_rounds = if is_late { self.late_rounds.saturating_add(1) } else { 0 };
+    }
+
+    /// One clock that confirms the flock's time forbids the step: it may be the only one that the bad server has not set. Its veto
+    /// ends when it is set too, but not when its member falls silent.
+    fn is_vetoed(&mut self, reference: &Reference) -> bool {
+        let clocks = reference.os.clocks.min(MAX_COUNTED);
+        if reference.is_far() && reference.confirming > 0 {
+            self.vetoed_among = clocks;
+        } else if !reference.is_far() || clocks >= self.vetoed_among {
+            self.vetoed_among = 0;
+        }
+        self.vetoed_among > 0
+    }
+
+    /// Whether sleep explains that this member is so late, nanoseconds.
+    pub(super) fn has_slept_for(&self, late_ns: f64) -> bool {
+        let slept_ns = self.slept_since_ns as f64;
+        slept_ns > CONFIRM_NS && late_ns > 0.0 && (late_ns - slept_ns).abs() <= SLEEP_ERROR_NS
     }
 
     pub(super) fn restart_wait(&mut self) {

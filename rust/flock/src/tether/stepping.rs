@@ -19,6 +19,9 @@ use crate::settings::Settings;
 /// A step is announced so many rounds ahead. It spreads in the first half. By its end, the latest packet of every peer that is
 /// still heard shows whether that peer takes part.
 const LEAD_ROUNDS: u64 = 30;
+/// Until so many rounds before a step, a member withdraws its support when the step no longer leads to its reference. Later it goes
+/// with the others, so that the flock has the time to become unanimous.
+const BINDING_ROUNDS: u64 = 10;
 /// In so many last rounds, a member that is going to step no longer changes its mind, and accepts the timestamps of members that
 /// have stepped already.
 const FINAL_ROUNDS: u64 = 5;
@@ -156,7 +159,10 @@ impl Stepping {
 
     fn choose(&self, round: Round<'_>, evidence: &Evidence<'_>) -> Option<JointStep> {
         let has_most_voters = |step| 3 * announcements(round, step).count() > 2 * round.voters.len();
-        let kept = self.plan.map(|plan| plan.step).filter(|&step| evidence.justifies(step) || has_most_voters(step));
+        let kept = self.plan.map(|plan| plan.step).filter(|&step| {
+            let is_binding = evidence.left_ns(step) <= evidence.rounds_ns(BINDING_ROUNDS);
+            evidence.justifies(step) || (has_most_voters(step) && (is_binding || evidence.leads_to_reference(step)))
+        });
 
         // An operator's member has no vote, so all peers count here.
         let heard = round.peers.measured().filter_map(|(_, process)| process.latest.announcement());

@@ -12,7 +12,7 @@ const CUT_ROUNDS: u32 = 900;
 /// It follows no far reference for so many rounds, a day. After that, the missing peers are probably gone for good.
 const MINORITY_ROUNDS: u32 = 86_400;
 /// A member counts at most so many hosts: itself and its partners. How many more it hears in a large flock is chance.
-const MAX_COUNTED: usize = 17;
+pub(super) const MAX_COUNTED: usize = 17;
 /// The share by which the usual number of hosts fades in a round. So a flock that has shrunk for good is complete again within
 /// about a day.
 const FADING: f64 = 1e-5;

@@ -38,13 +38,13 @@ pub(crate) fn sample(kind: Kind) -> Packet {
 
 prop_compose! {
     fn tether_fields()(
-        (older_near, confirmed_rounds, moves_back) in (0..=MAX_OLDER_NEAR, any::<u16>(), any::<u8>()),
+        (older_near, confirmed_rounds, steps) in (0..=MAX_OLDER_NEAR, any::<u16>(), any::<u8>()),
         step in prop::option::of(any::<(i64, i64, bool, bool)>()),
     ) -> TetherFields {
         let announcement = step.map(|(at_ns, by_ns, is_ordered, is_agreed)| {
             Announcement { step: JointStep { at_ns, by_ns, is_ordered }, is_agreed }
         });
-        TetherFields { older_near, confirmed_rounds, moves_back, announcement }
+        TetherFields { older_near, confirmed_rounds, steps, announcement }
     }
 }
 

@@ -118,9 +118,8 @@ fn tether_fields(row: &Row) -> TetherFields {
         step: JointStep { at_ns, by_ns, is_ordered: flags & 16 != 0 },
         is_agreed: flags & 32 != 0,
     });
-    let (older_near, confirmed_rounds, moves_back) =
-        ((flags >> 1) as u8 & 3, (flags >> 16) as u16, (flags >> 32) as u8);
-    TetherFields { older_near, confirmed_rounds, moves_back, announcement }
+    let (older_near, confirmed_rounds, steps) = ((flags >> 1) as u8 & 3, (flags >> 16) as u16, (flags >> 32) as u8);
+    TetherFields { older_near, confirmed_rounds, steps, announcement }
 }
 
 /// Each row is decoded or refused as stated, and packets of this version are encoded to the same bytes.

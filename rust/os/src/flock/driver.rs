@@ -10,8 +10,7 @@ use std::sync::atomic::Ordering;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use flocktime_core::grown;
-use flocktime_core::{Guidance, Steering};
+use flocktime_core::{Guidance, Steering, grown};
 use flocktime_flock::packet::MAX_SIZE;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
@@ -224,6 +223,15 @@ fn message(panic: &(dyn Any + Send)) -> String {
     text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "it panicked".to_owned())
 }
 
+/// Gives clocks their own drift limit back if the member ends during a joint step. Nothing else would lower it again.
+fn end_raised_limit(steering: &Steering) {
+    let guidance = steering.guidance();
+    if guidance.raises_limit {
+        let published = steering.publish(&Guidance { limit_us: None, raises_limit: false, ..guidance });
+        debug_assert!(published, "only this thread publishes");
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -238,14 +246,5 @@ mod tests {
         assert_eq!(timeout(None, 1_000, 900, round), Duration::ZERO);
         assert_eq!(timeout(None, 0, u64::MAX, round), round);
         assert_eq!(timeout(Some(1_000), 1_000, 1_001, round), round);
-    }
-}
-
-/// Gives clocks their own drift limit back if the member ends during a joint step. Nothing else would lower it again.
-fn end_raised_limit(steering: &Steering) {
-    let guidance = steering.guidance();
-    if guidance.raises_limit {
-        let published = steering.publish(&Guidance { limit_us: None, raises_limit: false, ..guidance });
-        debug_assert!(published, "only this thread publishes");
     }
 }
