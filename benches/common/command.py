@@ -13,7 +13,7 @@ from benches.common.figures import markdown, print_table, short
 from benches.common.processes import HarnessError
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Mapping, Sequence
+    from collections.abc import Callable, Collection, Mapping, Sequence
 
     from benches.common.figures import Table
 
@@ -74,10 +74,12 @@ def run_rows(
     arguments: Sequence[str] | None,
     *,
     defaults: Mapping[str, Mapping[str, Any]] | None = None,
+    by_name_only: Collection[str] = (),
 ) -> int:
     """Run the rows that the arguments name, or list them.
 
-    ``kind`` is the dataclass of their options; ``defaults`` overrides its defaults for single rows.
+    ``kind`` is the dataclass of their options; ``defaults`` overrides its defaults for single rows. The rows in
+    ``by_name_only`` are not part of ``all``.
 
     Returns:
         The exit code: 1 if a limit was missed and ``--check`` was given, else 2 if a row could not run, else 0.
@@ -88,7 +90,7 @@ def run_rows(
         for row, measure in rows.items():
             print(f"{row:12} {(measure.__doc__ or '').partition(chr(10))[0]}")
         return 0
-    chosen = list(rows) if options.rows in ([], ["all"]) else options.rows
+    chosen = [row for row in rows if row not in by_name_only] if options.rows in ([], ["all"]) else options.rows
     unknown = [row for row in chosen if row not in rows]
     if unknown:
         print(f"no row {', '.join(unknown)}; the rows are {', '.join(rows)}", file=sys.stderr)
@@ -147,7 +149,7 @@ def _parser_of_rows(
     for one in fields(kind):
         option = one.name.removesuffix("_s").replace("_", "-")
         others = [f"{values[one.name]:g} for {row}" for row, values in defaults.items() if one.name in values]
-        shown = ", ".join([f"{one.default}", *others])
+        shown = ", ".join([f"{one.default}" or "none", *others])
         accepted.add_argument(f"--{option}", dest=one.name, type=type(one.default), help=f"default {shown}")
     shape = accepted.add_mutually_exclusive_group()
     shape.add_argument("--json", action="store_true", help="print JSON, one row a line, instead of text")

@@ -35,12 +35,19 @@ class HarnessError(Exception):
 class ChildProcess:
     """Runs ``PREFIX python -m MODULE ARGUMENTS``. The prefix may be ``ip netns exec NAME``, for example."""
 
-    def __init__(self, name: str, module: str, arguments: Sequence[str] = (), prefix: Sequence[str] = ()) -> None:
+    def __init__(
+        self,
+        name: str,
+        module: str,
+        arguments: Sequence[str] = (),
+        prefix: Sequence[str] = (),
+        python: str = sys.executable,
+    ) -> None:
         self.name = name
         self._errors = tempfile.TemporaryFile("w+")  # noqa: SIM115  # closed with the process
         path = os.pathsep.join([str(ROOT), *filter(None, [os.environ.get("PYTHONPATH")])])
         self.process = subprocess.Popen(
-            [*prefix, sys.executable, "-P", "-m", module, *arguments],
+            [*prefix, python, "-P", "-m", module, *arguments],
             stdin=subprocess.PIPE,
             stdout=subprocess.PIPE,
             stderr=self._errors,

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING
 
 from benches.common.command import run_rows
 from benches.flock.options import Options
-from benches.flock.rows import DEFAULTS, ROWS
+from benches.flock.rows import BY_NAME_ONLY, DEFAULTS, ROWS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the rows one after another."""
-    return run_rows("flock", __doc__, ROWS, Options, arguments, defaults=DEFAULTS)
+    return run_rows("flock", __doc__, ROWS, Options, arguments, defaults=DEFAULTS, by_name_only=BY_NAME_ONLY)
 
 
 if __name__ == "__main__":

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import random
+import sys
 import time
 from dataclasses import dataclass, field
 from itertools import combinations
@@ -41,7 +42,9 @@ class MemberConfig:
     http: bool = False
     anchor_s: float | None = None
     listen: str = "127.0.0.1:0"
+    peers: tuple[str, ...] = ()
     prefix: tuple[str, ...] = ()
+    python: str = sys.executable
 
 
 @dataclass(frozen=True, slots=True)
@@ -92,15 +95,17 @@ class TestCluster:
     _rounds: dict[str, tuple[int, float]] = field(default_factory=dict)
 
     def start(self, *configs: MemberConfig) -> None:
-        """Start members without peers."""
+        """Start members. They know only the peers in their configuration."""
         for member in configs:
             config = {
                 name: getattr(member, name)
                 for name in ("name", "offset_s", "ppm", "round", "fanout", "ticking", "http", "anchor_s")
             }
-            config |= {"listen": member.listen, "key": self.key}
+            config |= {"listen": member.listen, "peers": member.peers, "key": self.key}
             self.configs[member.name] = member
-            self.members[member.name] = ChildProcess(member.name, MODULE, [json.dumps(config)], member.prefix)
+            self.members[member.name] = ChildProcess(
+                member.name, MODULE, [json.dumps(config)], member.prefix, member.python
+            )
         for member in configs:
             self.addresses[member.name] = self.members[member.name].ask("hello")["address"]
 

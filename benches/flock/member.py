@@ -11,6 +11,8 @@ import json
 import os
 import signal
 import sys
+import threading
+import time
 from base64 import urlsafe_b64decode
 from dataclasses import asdict
 from itertools import pairwise
@@ -39,8 +41,11 @@ class MemberProcess:
     def __init__(self, config: dict[str, Any]) -> None:
         self._ppm = float(config["ppm"])
         self._source = SkewedSource(float(config["offset_s"]), self._ppm)
+        self._created = time.monotonic()
+        self._ready_after_s: float | None = None
         self.flock = Flock(
             None if config["http"] else config["listen"],
+            config["peers"],
             key=config["key"],
             name=config["name"],
             source=self._source,
@@ -85,6 +90,21 @@ class MemberProcess:
         except NotReady as refused:
             return {"ready": False, "why": str(refused)}
         return {"ready": True, "why": ""}
+
+    def do_tick_when_ready(self, pause_s: float) -> None:
+        """Wait for ``ready()`` in the background and then issue timestamps, as a service does."""
+
+        def wait() -> None:
+            self.flock.ready()
+            ready_after_s = time.monotonic() - self._created
+            self._ticker = Ticker(self.flock.clock, self._time_source, self._report, pause_s)
+            self._ready_after_s = ready_after_s
+
+        threading.Thread(target=wait, name="ready", daemon=True).start()
+
+    def do_ready_after(self) -> dict[str, Any]:
+        """Return the seconds from the creation of the ``Flock`` until that wait ended; ``None`` while it lasts."""
+        return {"seconds": self._ready_after_s}
 
     def do_sample(self, at_raw_ns: int) -> dict[str, Any]:
         """Return the disciplined clock at an instant in the near future, from the report that follows it."""

@@ -15,6 +15,7 @@ from pathlib import Path
 from typing import Self
 
 from benches.common.processes import HarnessError
+from benches.flock.daemons import Daemons
 
 __all__ = ["Hosts", "available", "own_loopback"]
 
@@ -91,6 +92,24 @@ class Hosts:
     def address(self, host: int) -> str:
         return f"10.77.0.{host + 1}"
 
+    def delay(self, host: int, delay_ms: float, jitter_ms: float, daemons: Daemons) -> None:
+        """Delay both directions of this host's link by ``delay_ms`` +- ``jitter_ms``, uniformly distributed.
+
+        Not every kernel has netem, so frames pass through two tap devices with ``wirefilter`` between them. The programs run
+        with real-time priority, so that other work on the machine adds little to the delay.
+        """
+        near, far, bridge = f"near-{host}", f"far-{host}", f"link-{host}"
+        self._in_hub("link", "add", bridge, "type", "bridge")
+        self._in_hub("link", "set", bridge, "up")
+        self._in_hub("link", "set", f"to-{host}", "master", bridge)
+        for tap, master in ((near, bridge), (far, self._switch(host))):
+            self._in_hub("tuntap", "add", tap, "mode", "tap")
+            self._in_hub("link", "set", tap, "master", master, "up")
+        prefix = ("ip", "netns", "exec", self._hub, "chrt", "--fifo", "10")
+        sockets = daemons.directory / bridge
+        daemons.start(*prefix, "vde_switch", "--hub", "--tap", near, "--sock", str(sockets), creates=sockets / "ctl")
+        daemons.start(*prefix, "wirefilter", "-v", f"{sockets}:tap://{far}", "-d", f"{delay_ms:g}+{jitter_ms:g}")
+
     def cut(self) -> None:
         """Disconnect the two halves."""
         self._in_hub("link", "set", CABLE[0], "down")
@@ -116,11 +135,14 @@ class Hosts:
         name, end = self._name(host), f"to-{host}"
         self._make(name)
         self._in_hub("link", "add", end, "type", "veth", "peer", "name", "eth0", "netns", name)
-        self._in_hub("link", "set", end, "master", SWITCHES[2 * host >= self.count])
+        self._in_hub("link", "set", end, "master", self._switch(host))
         self._in_hub("link", "set", end, "up")
         _ip("-n", name, "address", "add", f"{self.address(host)}/24", "dev", "eth0")
         _ip("-n", name, "link", "set", "eth0", "up")
         _ip("-n", name, "link", "set", "lo", "up")
+
+    def _switch(self, host: int) -> str:
+        return SWITCHES[2 * host >= self.count]
 
     def _make(self, name: str) -> None:
         _ip("netns", "add", name)

@@ -15,8 +15,9 @@ class Options:
 
     Attributes:
         members: size of the flock. seconds: duration of a measurement. settle_s: time before it.
-        round_s: duration of a round. pause_s: how long a member is stopped or disconnected.
+        round_s: duration of a round. pause_s: how long a member is stopped or disconnected, or the time between restarts.
         flood: datagrams of each kind. rate: datagrams a second. seed: of all random values.
+        other_python: an interpreter in which another version of flocktime is installed.
     """
 
     members: int = 16
@@ -27,6 +28,7 @@ class Options:
     flood: int = 1_000_000
     rate: int = 10_000
     seed: int = 1
+    other_python: str = ""
 
     def random(self) -> random.Random:
         return random.Random(self.seed)

@@ -43,8 +43,10 @@ class Ticker:
     and may go back by a microsecond or two.
     """
 
-    def __init__(self, clock: Clock, source: Callable[[], int], report: Callable[[], dict[str, Any]]) -> None:
-        self._clock, self._source, self._report = clock, source, report
+    def __init__(
+        self, clock: Clock, source: Callable[[], int], report: Callable[[], dict[str, Any]], pause_s: float = PAUSE_S
+    ) -> None:
+        self._clock, self._source, self._report, self._pause_s = clock, source, report, pause_s
         self._lock = threading.Lock()
         self._timestamps = self._backward_timestamps = 0
         self._disciplined, self._readings = BackwardSteps(), BackwardSteps()
@@ -76,7 +78,7 @@ class Ticker:
         bursts = 0
         try:
             while True:
-                time.sleep(PAUSE_S)
+                time.sleep(self._pause_s)
                 bursts += 1
                 with self._lock:
                     if bursts % REPORT_EVERY == 0:

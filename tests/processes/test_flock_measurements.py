@@ -5,9 +5,12 @@ from __future__ import annotations
 import math
 import os
 import shutil
+import sys
+from dataclasses import replace
 
 import pytest
 from benches.flock.namespaces import available
+from benches.flock.rows.chrony import PROGRAMS, chrony
 from benches.flock.rows.cost import PEERS, cost
 from benches.flock.rows.faults import faults
 from benches.flock.rows.flood import flood
@@ -17,6 +20,7 @@ from benches.flock.rows.liars import liars
 from benches.flock.rows.partitions import partitions
 from benches.flock.rows.skew import busy, headers, loopback, relayed
 from benches.flock.rows.transit import transit
+from benches.flock.rows.upgrade import upgrade
 
 from tests.processes.limits import STRICT, assert_limits, options_for
 from tests.support import needs_compiled_backend
@@ -95,6 +99,26 @@ def test_partitions_heal(campaign: bool, seed: int) -> None:
     # After half a second, the rates of the clocks are not exact yet, so the halves drift apart faster. This allows 1 ms.
     factors = {"two halves: largest skew meanwhile": 2.5}
     assert_limits(partitions(options_for(campaign, seed)), STRICT if campaign else factors)
+
+
+@pytest.mark.skipif(not all(map(shutil.which, PROGRAMS)), reason="the comparison needs chrony and the VDE programs")
+def test_the_comparison_with_chrony_runs(seed: int) -> None:
+    """Members and chrony's clients synchronise over delayed links. Trend and skew need the full row of 30 minutes."""
+    refused = available()
+    if refused is not None:
+        pytest.skip(refused)
+    table = chrony(replace(options_for(False, seed), round_s=0.2, settle_s=12.0, seconds=2.0))
+    figures = {figure.what: figure.value for figure in table.figures}
+    assert (
+        figures["least round trip between members"] >= 2000
+    )  # nominally 4 ms or more, and far less without the delays
+    assert all(math.isfinite(value) for value in figures.values()), figures
+
+
+def test_a_rolling_restart_of_a_distant_flock(seed: int) -> None:
+    """Three members that are 2 s ahead of their OS clocks are replaced twice, without an accusation or a step back."""
+    options = replace(options_for(False, seed), round_s=0.05, settle_s=1.0, pause_s=0.5, seconds=1.0)
+    assert_limits(upgrade(replace(options, other_python=sys.executable), sizes=(3,), ahead_s=(2.0,)), STRICT)
 
 
 def test_one_way_delays(campaign: bool, seed: int) -> None:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
+from benches.flock.rows.chrony import chrony
 from benches.flock.rows.cost import cost
 from benches.flock.rows.faults import faults
 from benches.flock.rows.flood import flood
@@ -13,6 +14,7 @@ from benches.flock.rows.liars import liars
 from benches.flock.rows.partitions import partitions
 from benches.flock.rows.skew import busy, headers, loopback, relayed
 from benches.flock.rows.transit import transit
+from benches.flock.rows.upgrade import upgrade
 from benches.python.flock_speed import speed
 
 if TYPE_CHECKING:
@@ -21,7 +23,7 @@ if TYPE_CHECKING:
     from benches.common.figures import Table
     from benches.flock.options import Options
 
-__all__ = ["DEFAULTS", "ROWS"]
+__all__ = ["BY_NAME_ONLY", "DEFAULTS", "ROWS"]
 
 
 def now(options: Options) -> Table:
@@ -43,7 +45,16 @@ ROWS: dict[str, Callable[[Options], Table]] = {
     "transit": transit,
     "intervals": intervals,
     "now": now,
+    "chrony": chrony,
+    "upgrade": upgrade,
 }
 
+#: These rows need further programs or a second interpreter, so they are not part of ``all``.
+BY_NAME_ONLY = ("chrony", "upgrade")
+
 #: Defaults of single rows that differ from those in ``Options``.
-DEFAULTS: dict[str, dict[str, Any]] = {"intervals": {"seconds": 600.0}}
+DEFAULTS: dict[str, dict[str, Any]] = {
+    "intervals": {"seconds": 600.0},
+    "chrony": {"settle_s": 600.0, "seconds": 1200.0},
+    "upgrade": {"settle_s": 30.0, "pause_s": 30.0},
+}
