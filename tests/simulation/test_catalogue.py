@@ -152,4 +152,5 @@ def test_a_right_member_does_not_join_a_wrong_pair(seed: int) -> None:
     ]
     partitions = [{"members": {"first": 3}, "from_s": 390, "to_s": 500}, {**pair, "from_s": 390, "to_s": 470}]
     data = {"nodes": 5, "seconds": 900, "clocks": {"kept_right": True}, "faults": faults, "partitions": partitions}
-    assert all(abs(member.timestamp_offset_us) < 100_000 for member in simulate(data, seed).members[2:])
+    members = simulate({**data, "gossip": {"auto_step": True}}, seed).members
+    assert all(abs(member.timestamp_offset_us) < 100_000 for member in members[2:])
