@@ -155,7 +155,7 @@ def test_a_node_refuses_timestamps_until_it_is_ready(tmp_path: Path) -> None:
                 clock.now()
             peers.write_text("\n".join(str(member.address) for member in members))
             running.wait_state("synchronised")
-            until(lambda: clock.max_drift == timedelta(seconds=0.3))
+            until(lambda: clock.now() and clock.max_drift == timedelta(seconds=0.3))  # each reading renews the limit
             assert clock.now() < clock.now()
 
 

@@ -141,6 +141,7 @@ def test_missing_replies_are_reported(changed: dict[str, Any], is_reported: bool
 @pytest.mark.parametrize(
     ("others", "changed", "is_reported"),
     [
+        (1, {}, True),
         (2, {}, True),
         (3, {}, False),
         (2, {"round": 59}, False),  # the flock starts
@@ -152,8 +153,9 @@ def test_a_member_without_a_quorum_says_so(others: int, changed: dict[str, Any],
     peers = [replace(PEER, verdict="good", origin=number) for number in range(others)]
     silent = replace(PEER, verdict="silent", origin=9, offset_us=None, silent_rounds=60)
     status = replace(ALONE, **{"state": "synchronised", "round": 60, "peers": (*peers, *peers[:1], silent), **changed})
-    texts = [text for text in problems(status).values() if "no reply came" not in text]
-    said = f"other members heard in 60 rounds: {others}. It takes 3 to outvote a wrong clock, so give this member"
+    texts = [text for text in problems(status).values() if "is cut off" not in text]
+    remedy = "and the others have stopped answering" if others == 2 else "so give this member"
+    said = f"other members heard in 60 rounds: {others}. It takes 3 to outvote a wrong clock, {remedy}"
     assert [text.startswith(said) for text in texts] == [True] * is_reported
 
 

@@ -9,7 +9,7 @@ const NOW_NS: i64 = 1_800_000_000_000_000_000;
 /// Rates within the limits of a flock, in parts per billion.
 fn rates() -> impl Strategy<Value = (i64, i64, i64)> {
     let edges = |most: i64| prop_oneof![8 => -most..=most, 1 => Just(-most), 1 => Just(most), 1 => Just(0)];
-    (edges(200_000), edges(50_000_000), edges(50_000))
+    (edges(200_000), edges(50_000_000), edges(500_000))
 }
 
 fn of_ppb(h0_ns: u64, (y, s, u): (i64, i64, i64), slew_ns: u64) -> Discipline {
@@ -38,9 +38,10 @@ proptest! {
 
     /// The line follows its formula to the nanosecond over a day, compared with exact integers.
     #[test]
-    fn it_follows_the_formula(ppb in rates(), h0 in 0..DAY_NS, slew in 0..=DAY_NS, elapsed in 0..=DAY_NS) {
-        let (slewing, after) = (elapsed.min(slew), elapsed.saturating_sub(slew));
-        let exact = gained(slewing, ppb) + gained(after, (ppb.0, 0, 0));
+    fn it_follows_the_formula(ppb in rates(), h0 in 0..DAY_NS, slew in 0..=DAY_NS / 8, elapsed in 0..=DAY_NS) {
+        let (slewing, sharing) = (elapsed.min(slew), elapsed.min(32 * slew));
+        let (y, _, u) = ppb;
+        let exact = gained(slewing, ppb) + gained(sharing - slewing, (y, 0, u)) + gained(elapsed - sharing, (y, 0, 0));
         let expected = NOW_NS + elapsed as i64 + exact.div_euclid(1_000_000_000_000_000_000) as i64;
         let shown = of_ppb(h0, ppb, slew).at(h0 + elapsed);
         prop_assert!((shown - expected).abs() <= 1, "{shown} is not {expected}");
@@ -49,8 +50,8 @@ proptest! {
     /// The line never goes back while H advances, also across the end of the slews, and its slope is at least 0.94.
     #[test]
     fn it_never_goes_back(line in disciplines(), from in 0..4 * DAY_NS, on in prop_oneof![0..100_u64, 0..4 * DAY_NS]) {
-        let end = line.h0_ns + line.slew_ns;
-        for from in [from, line.h0_ns, end.saturating_sub(50), end] {
+        let (end, shared_end) = (line.h0_ns + line.slew_ns, line.h0_ns + line.shared_slew_ns());
+        for from in [from, line.h0_ns, end.saturating_sub(50), end, shared_end.saturating_sub(50), shared_end] {
             prop_assert!(line.at(from) <= line.at(from + 1));
             let run = line.at(from + on) - line.at(from);
             let least = (from + on).saturating_sub(from.max(line.h0_ns)) as f64 * 0.94;
@@ -71,11 +72,11 @@ proptest! {
     #[test]
     fn slews_expire(line in disciplines(), on in 1..DAY_NS) {
         let plain = Discipline { s: 0.0, u: 0.0, ..line };
-        let end = line.h0_ns + line.slew_ns;
+        let end = line.h0_ns + 32 * line.slew_ns;
         let (then, later) = (line.at(end) - plain.at(end), line.at(end + on) - plain.at(end + on));
         prop_assert!((later - then).abs() <= 1);
         prop_assert_eq!(line.slope_at(end + on).to_bits(), (1.0 + line.y).to_bits());
-        prop_assert_eq!((line.holds_ns(end), line.holds_ns(end + on)), (0, u64::MAX));
+        prop_assert_eq!((line.holds_ns(line.h0_ns + line.slew_ns), line.holds_ns(end + on)), (0, u64::MAX));
     }
 
     /// The line has the slope of `slope_at` for the time of `holds_ns`.
@@ -117,13 +118,13 @@ proptest! {
     }
 }
 
-/// An example to check by hand: 5 % for two of three seconds, then 100 ppm.
+/// An example to check by hand: 5 % for two of three seconds, then 100 ppm and the shared slew of 50 ppm.
 #[test]
 fn an_example() {
     let line = Discipline { h0_ns: 7, l0_ns: 1_000, y: 1e-4, s: 0.05, u: 5e-5, slew_ns: 2_000_000_000 };
     // (1 + 1e-4) · (1 + 0.05 + 5e-5) = 1.050155005
     assert_eq!(line.at(1_000_000_007), 1_000 + 1_050_155_005);
-    assert_eq!(line.at(3_000_000_007), 1_000 + 2 * 1_050_155_005 + 1_000_100_000);
+    assert_eq!(line.at(3_000_000_007), 1_000 + 2 * 1_050_155_005 + 1_000_150_005);
     assert_eq!((line.holds_ns(7), line.holds_ns(1_000_000_007)), (2_000_000_000, 1_000_000_000));
 }
 
