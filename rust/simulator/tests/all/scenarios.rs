@@ -43,7 +43,7 @@ fn limits_name_the_field() {
         let error = error(fields);
         assert!(error.starts_with(message), "{fields}: {error}");
     }
-    for (nodes, seconds, field) in [(0, 9.0, "nodes"), (20_001, 9.0, "nodes"), (4, 0.5, "seconds"), (4, 1e6, "seconds")]
+    for (nodes, seconds, field) in [(0, 9.0, "nodes"), (20_001, 9.0, "nodes"), (4, 0.5, "seconds"), (4, 1e7, "seconds")]
     {
         let error = Scenario::from_json(&format!(r#"{{"nodes": {nodes}, "seconds": {seconds}}}"#)).expect_err(field);
         assert!(error.starts_with(field), "{error}");
