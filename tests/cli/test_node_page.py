@@ -148,7 +148,7 @@ def test_a_node_refuses_timestamps_until_it_is_ready(tmp_path: Path) -> None:
     with socket.socket(type=socket.SOCK_DGRAM) as silent, flocks(3) as members:
         silent.bind(("127.0.0.1", 0))
         peers.write_text(f"127.0.0.1:{silent.getsockname()[1]}")
-        options = ["--until-ready=raise", "--min-drift=0.3", "--auto-step", f"--peers-file={peers}"]
+        options = ["--until-ready=raise", "--min-drift=0.3", "--no-auto-step", f"--peers-file={peers}"]
         with node(*_arguments([], page), *options) as running:
             clock = Clock.open(page)
             with pytest.raises(NotReady):

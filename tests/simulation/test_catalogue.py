@@ -152,5 +152,32 @@ def test_a_right_member_does_not_join_a_wrong_pair(seed: int) -> None:
     ]
     partitions = [{"members": {"first": 3}, "from_s": 390, "to_s": 500}, {**pair, "from_s": 390, "to_s": 470}]
     data = {"nodes": 5, "seconds": 900, "clocks": {"kept_right": True}, "faults": faults, "partitions": partitions}
-    members = simulate({**data, "gossip": {"auto_step": True}}, seed).members
-    assert all(abs(member.timestamp_offset_us) < 100_000 for member in members[2:])
+    assert all(abs(member.timestamp_offset_us) < 100_000 for member in simulate(data, seed).members[2:])
+
+
+@pytest.mark.parametrize(
+    ("nodes", "fault", "away", "from_s", "to_s", "recovers_s"),
+    [
+        (2, "pause", [0], 112, 127, 112),
+        (2, "pause", [0], 126, 141, 120),
+        (3, "pause", [1], 123, 223, 126),
+        (4, "pause", [0, 1], 116, 156, 119),
+        (4, "cut", [1], 118, 218, 114),
+        (6, "pause", [0, 1, 3], 115, 215, 126),
+        (6, "cut", [0], 113, 213, 116),
+    ],
+)
+@pytest.mark.parametrize("seed", [1, 2, 3])
+def test_all_members_step_or_none(nodes, fault, away, from_s, to_s, recovers_s, seed) -> None:
+    """A bad time server recovers during the announcement of a step, while members are away. The flock stays one flock."""
+    bad_server = {"members": {"share": 1}, "from_s": 40, "to_s": recovers_s, "kind": {"os_shift": {"offset_s": 3600}}}
+    absence = {"members": {"list": away}, "from_s": from_s, "to_s": to_s}
+    data = {"nodes": nodes, "seconds": 420, "clocks": {"kept_right": True}, "faults": [bad_server]}
+    if fault == "cut":
+        data["partitions"] = [absence]
+    else:
+        data["faults"].append({**absence, "kind": fault})
+    members = simulate(data, seed).members
+    offsets_us = [member.timestamp_offset_us for member in members]
+    assert max(offsets_us) - min(offsets_us) < 100_000
+    assert {member.state for member in members} == {"synchronised"}

@@ -30,7 +30,7 @@ KEY = new_key()
 def off_by(offset_s: float, count: int = 4, page: Path | None = None, **given: Any) -> Iterator[list[Flock]]:
     """A flock that is so far ahead of the right OS clocks of its hosts. The first member publishes on the page."""
     sources = [SkewedSource(offset_s) for _ in range(count)]
-    options = {"round": ROUND_S, "anchor": False, "key": KEY, **given}
+    options = {"round": ROUND_S, "anchor": False, "auto_step": False, "key": KEY, **given}
     with ExitStack() as stack:
         members = [
             stack.enter_context(
@@ -42,7 +42,7 @@ def off_by(offset_s: float, count: int = 4, page: Path | None = None, **given: A
         together(members)
         for source in sources:
             source.set_wall(-offset_s)
-        if not options.get("auto_step"):
+        if not options["auto_step"]:
             for member in members:
                 status_with(member, lambda status: abs((status.reference_us or 0) / 1e6 + offset_s) < 0.1)
         yield members
@@ -143,7 +143,7 @@ def test_hosts_that_disagree_are_no_reference() -> None:
         together(members)
         for hours, source in enumerate(sources, 1):
             source.set_wall(hours * HOUR_S)
-        status_with(members[0], lambda status: status.reference and not status.reference.confirming)
+        status_with(members[0], lambda status: status.reference and status.reference.agreeing == 1 and status.quorum)
         with pytest.raises(FlockError, match="only 1 of 4 OS clocks agree"):
             members[0].move_to_reference()
 

@@ -61,8 +61,8 @@ class Flock(Single):
         min_drift: the drift limit after synchronisation, 0.005 to 86,400 seconds. The limit is larger if ten times this member's
             error bound is, or if the flock is late; but never above ``max_drift``. The default accepts hosts outside the flock
             that have ordinary NTP.
-        auto_step: whether this member supports a step forward when the flock is far behind its reference. Give all members
-            the same value. By default, the flock only slews until you call ``move_to_reference``.
+        auto_step: whether this member supports a step forward when the flock is far behind its reference. ``False``: give that
+            to all members, and the flock only slews until you call ``move_to_reference``.
         until_ready: before the first synchronisation timestamps follow the OS clock (``"os"``), or ``now()`` raises
             ``NotReady`` (``"raise"``).
         anchor: whether this host's OS clock counts as UTC. ``None``: while a time service states its error;
@@ -111,7 +111,7 @@ class Flock(Single):
         round: float = 1.0,
         resolve_every: float = 30.0,
         min_drift: float | timedelta = 0.1,
-        auto_step: bool = False,
+        auto_step: bool = True,
     ) -> None:
         require_compiled_backend("Flock")
         if until_ready not in ("os", "raise"):

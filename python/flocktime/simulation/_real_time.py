@@ -20,8 +20,6 @@ _ORDINARY: Final = {"kept_right": True, "ntp_sd_ms": 2, "poll_sd_ms": 1, "rate_m
 _UNKEPT: Final = {"offset_sd_ms": 100, "rate_mean_ppm": 35, "rate_sd_ppm": 10}
 #: Long runs leave out what costs time and has no effect on the clocks.
 _CHEAP: Final[dict[str, Any]] = {"gossip": {"signed": False}, "traffic": {"messages_per_s": 0}}
-#: Automatic steps are on wherever they could help or harm.
-_STEPS: Final[dict[str, Any]] = {"gossip": {"auto_step": True}}
 #: By then, a flock has formed, and has heard that its hosts were set right.
 _STARTED_S: Final = 100
 #: A flock needs so long to learn the common rate of its oscillators.
@@ -174,14 +172,7 @@ def _staying_with_real_time() -> Iterator[Scenario]:
 
 def _stepping() -> Iterator[Scenario]:
     def stepping(name: str, description: str, *limits: Limit, **fields: Any) -> Scenario:
-        fields = {
-            "nodes": 8,
-            "seconds": 600,
-            "clocks": _ORDINARY,
-            "traffic": {"messages_per_s": 10},
-            **_STEPS,
-            **fields,
-        }
+        fields = {"nodes": 8, "seconds": 600, "clocks": _ORDINARY, "traffic": {"messages_per_s": 10}, **fields}
         return scenario("joint steps", name, description, *limits, *_UNHARMED, _ONE_STEP, SKEW, **fields)
 
     for nodes in (2, 4, 64):
@@ -232,7 +223,7 @@ def _wrong_references() -> Iterator[Scenario]:
     """Faults that must not make a flock step, or leave it far from real time."""
 
     def surviving(name: str, description: str, *limits: Limit, **fields: Any) -> Scenario:
-        fields = {"seconds": 1500, "sample_every_s": 2, "clocks": _ORDINARY, **_STEPS, **fields}
+        fields = {"seconds": 1500, "sample_every_s": 2, "clocks": _ORDINARY, **fields}
         largest = _largest_distance_ms(_STARTED_S, None)
         return scenario("wrong references", name, description, *limits, *_UNHARMED, _NO_STEP, largest, **fields)
 

@@ -40,7 +40,7 @@ mod trust;
 use crate::control::{Decision, Steer};
 use crate::correction::{Reference, State, median, shared_slew, sorted};
 use crate::host::OsTime;
-use crate::packet::{JointStep, MAX_OLDER_NEAR, TetherFields};
+use crate::packet::{JointStep, MAX_OLDER_NEAR, Packet, TetherFields};
 use crate::partners::Partners;
 use crate::peer::{HEARD_ROUNDS, Process};
 use crate::peers::{Peers, Voter};
@@ -174,11 +174,12 @@ impl Tether {
     ) -> Option<i64> {
         self.steps = catching_up::steps(members, self.steps);
         let jump_ns = if round.joined {
-            let slept_for = |late_ns| self.lateness.has_slept_for(late_ns);
-            catching_up::after_missed_step(members, reference, self.flock_ns, self.steps, slept_for).or_else(|| {
-                let may_step_alone = round.state == State::Undecided && round.settings.auto_step;
-                catching_up::after_sleep(reference, self.flock_ns, slept_for).filter(|_| may_step_alone)
-            })
+            catching_up::after_missed_step(members, reference, self.flock_ns, self.steps, &self.lateness).or_else(
+                || {
+                    let may_step_alone = round.state == State::Undecided && round.settings.auto_step;
+                    catching_up::after_sleep(reference, self.flock_ns, &self.lateness).filter(|_| may_step_alone)
+                },
+            )
         } else {
             catching_up::before_joining(round, decision, reference, self.flock_ns)
         }?;
@@ -212,6 +213,7 @@ impl Tether {
     pub(crate) fn stepped(&mut self) {
         (self.target_ns, self.slew, self.rate_error) = (0.0, 0.0, 0.0);
         self.steps = self.steps.wrapping_add(1);
+        self.lateness.last_late_ns = None;
         self.stepping.withdraw();
     }
 
@@ -260,7 +262,9 @@ fn flock_ns(round: Round<'_>, decision: &Decision) -> f64 {
 /// See [`TetherFields::older_near`].
 fn older_near(round: Round<'_>) -> u8 {
     let packets = round.peers.heard(round.number).map(|process| &process.latest);
-    let steering = packets.filter(|packet| packet.state != State::Monitoring);
+    // In a flock of three that is far from its hosts, an older member cannot join until the flock has moved.
+    let cannot_join = |packet: &Packet| packet.state == State::Undecided && !packet.synchronised_once;
+    let steering = packets.filter(|packet| packet.state != State::Monitoring && !cannot_join(packet));
     let near = steering.map(|packet| packet.tether.map_or(MAX_OLDER_NEAR, |peer| peer.older_near.saturating_sub(1)));
     near.max().unwrap_or(0)
 }

@@ -127,13 +127,13 @@ pub(crate) struct Gossip {
 
 impl Default for Gossip {
     fn default() -> Self {
-        let Settings { min_drift_ns, .. } = Settings::new(0, 0, 0);
+        let Settings { min_drift_ns, auto_step, .. } = Settings::new(0, 0, 0);
         Self {
             fanout: 4,
             view: 16,
             max_drift_ms: 500.0,
             min_drift_ms: min_drift_ns / 1e6,
-            auto_step: false,
+            auto_step,
             signed: true,
             steer: true,
             tuning: Tuning::default(),

@@ -75,9 +75,9 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="the drift limit after synchronisation: how far ahead a received timestamp may be (default: 0.1)",
     )
     add(
-        "--auto-step",
+        "--no-auto-step",
         action="store_true",
-        help="support a step forward when the flock is far behind its reference; otherwise only flocktime move makes one",
+        help="do not support a step forward when the flock is far behind its reference; only flocktime move makes one",
     )
     add(
         "--anchor",
@@ -141,7 +141,7 @@ def run(options: argparse.Namespace) -> int:
                 epoch=options.epoch,
                 until_ready=options.until_ready,
                 min_drift=options.min_drift,
-                auto_step=options.auto_step,
+                auto_step=not options.no_auto_step,
             )
     except (ClockError, ValueError) as error:
         raise CommandError(str(error)) from None

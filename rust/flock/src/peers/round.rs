@@ -45,6 +45,8 @@ pub(crate) struct Voter {
     pub(crate) joined: bool,
     pub(crate) utc_slew: f64,
     pub(crate) tether: Option<TetherFields>,
+    /// When it sent its latest packet, by its disciplined clock. Nanoseconds since 1970.
+    pub(crate) sent_ns: i64,
 }
 
 pub(crate) fn next_suspicion(suspicion: u32, wrong: bool) -> u32 {
@@ -241,6 +243,7 @@ impl Process {
             joined: self.latest.synchronised_once,
             utc_slew: self.latest.u,
             tether: self.latest.tether,
+            sent_ns: self.latest.tx_l_ns,
         })
     }
 }

@@ -4,6 +4,7 @@
 //! their clocks.
 
 use super::Round;
+use super::lateness::Lateness;
 use crate::control::Decision;
 use crate::correction::{CONFIRM_NS, FAR_NS, Reference, median, sorted};
 use crate::peer::Process;
@@ -41,21 +42,22 @@ pub(super) fn before_joining(
 /// reference, and this member is far from it.
 ///
 /// That alone is also what a right member sees if it hears only members with wrong clocks. So those members must have made more
-/// steps than this one, unless `slept_for` says that sleep explains the jump.
+/// steps than this one, unless sleep explains the jump.
+///
+/// A bad time server may have recovered since the step. Then the place where this member last saw the reference counts. The flock
+/// is wrong, but it is still one flock, and one command brings it back.
 pub(super) fn after_missed_step(
     members: &[&Process],
     reference: &Reference,
     flock_ns: f64,
     own_steps: u8,
-    slept_for: impl Fn(f64) -> bool,
+    lateness: &Lateness,
 ) -> Option<f64> {
-    let reference_ns = flock_ns + reference.distance_ns;
-    if reference_ns.abs() <= FAR_NS || !reference.is_clear() {
-        return None;
-    }
+    let far_ns = Some(flock_ns + reference.distance_ns).filter(|ns| ns.abs() > FAR_NS && reference.is_clear());
+    let reference_ns = far_ns.or(lateness.last_late_ns)?;
     let has_stepped = |member: &&Process| {
         let is_later = |steps: u8| steps.wrapping_sub(own_steps).cast_signed() > 0;
-        slept_for(reference_ns) || member.latest.tether.is_some_and(|fields| is_later(fields.steps))
+        lateness.has_slept_for(reference_ns) || member.latest.tether.is_some_and(|fields| is_later(fields.steps))
     };
     let offsets_ns =
         joined_near(members, reference_ns).filter(has_stepped).filter_map(|member| Some(member.offset?.ns));
@@ -65,9 +67,9 @@ pub(super) fn after_missed_step(
 }
 
 /// The jump of a member that finds no majority for any time, because the machines have slept for different durations.
-pub(super) fn after_sleep(reference: &Reference, flock_ns: f64, slept_for: impl Fn(f64) -> bool) -> Option<f64> {
+pub(super) fn after_sleep(reference: &Reference, flock_ns: f64, lateness: &Lateness) -> Option<f64> {
     let reference_ns = flock_ns + reference.distance_ns;
-    (reference_ns > FAR_NS && reference.has_majority() && slept_for(reference_ns)).then_some(reference_ns)
+    (reference_ns > FAR_NS && reference.has_majority() && lateness.has_slept_for(reference_ns)).then_some(reference_ns)
 }
 
 /// How many joint steps have led to this member's time, according to most members that show the same time.

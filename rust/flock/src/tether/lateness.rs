@@ -42,6 +42,8 @@ pub(super) struct Lateness {
     vetoed_among: usize,
     /// Whether sleep explains the distance.
     has_slept: bool,
+    /// The distance in the latest round in which the flock was late without a doubt, nanoseconds; `None` after a step.
+    pub(super) last_late_ns: Option<f64>,
 }
 
 impl Lateness {
@@ -79,6 +81,9 @@ impl Lateness {
             && is_steady
             && (hears_the_flock || self.has_slept);
         self.late_rounds = if is_late { self.late_rounds.saturating_add(1) } else { 0 };
+        if is_late {
+            self.last_late_ns = Some(reference.distance_ns);
+        }
     }
 
     /// One clock that confirms the flock's time forbids the step: it may be the only one that the bad server has not set. Its veto

@@ -7,6 +7,10 @@
 //! Agreement takes two phases, as in Bracha's reliable broadcast. A member calls a step *agreed* if more than two thirds announce it,
 //! and makes the step if more than two thirds call it agreed. In a large flock, each member hears a sample of the others. With one
 //! phase, a few members would see two thirds by chance where only half support the step, and would step alone.
+//!
+//! The second phase counts only packets from the last rounds, in which their senders no longer withdraw. So a member that is cut off
+//! cannot step on promises that the others have taken back since. No protocol makes all members act alike if packets can be lost;
+//! a member that is left behind follows later (`catching_up.rs`).
 
 use flocktime_core::Discipline;
 
@@ -14,6 +18,7 @@ use super::Round;
 use super::lateness::Readiness;
 use crate::correction::{CONFIRM_NS, Reference, State};
 use crate::packet::{Announcement, JointStep};
+use crate::peers::Voter;
 use crate::settings::Settings;
 
 /// A step is announced so many rounds ahead. It spreads in the first half. By its end, the latest packet of every peer that is
@@ -150,15 +155,17 @@ impl Stepping {
         let mut plan = self.plan.filter(|plan| plan.step == step).unwrap_or(Plan::new(step));
         plan.voters = plan.voters.max(round.voters.len());
         let is_two_thirds_with_own = |others: usize| 3 * (others + 1) > 2 * (plan.voters + 1);
-        plan.is_agreed = is_two_thirds_with_own(announcements(round, step).count());
-        let agreeing = announcements(round, step).filter(|announcement| announcement.is_agreed).count();
+        plan.is_agreed = is_two_thirds_with_own(announcing(round, step));
+        let binding_from_ns = step.at_ns.saturating_sub(evidence.rounds_ns(BINDING_ROUNDS));
+        let bound = round.voters.iter().filter(|voter| voter.sent_ns >= binding_from_ns);
+        let agreeing = bound.filter(|voter| announcement_of(voter, step).is_some_and(|each| each.is_agreed)).count();
         let is_soon = evidence.left_ns(step) <= evidence.rounds_ns(FINAL_ROUNDS);
         plan.is_final = is_soon && plan.is_agreed && is_two_thirds_with_own(agreeing);
         self.plan = Some(plan);
     }
 
     fn choose(&self, round: Round<'_>, evidence: &Evidence<'_>) -> Option<JointStep> {
-        let has_most_voters = |step| 3 * announcements(round, step).count() > 2 * round.voters.len();
+        let has_most_voters = |step| 3 * announcing(round, step) > 2 * round.voters.len();
         let kept = self.plan.map(|plan| plan.step).filter(|&step| {
             let is_binding = evidence.left_ns(step) <= evidence.rounds_ns(BINDING_ROUNDS);
             evidence.justifies(step) || (has_most_voters(step) && (is_binding || evidence.leads_to_reference(step)))
@@ -214,8 +221,11 @@ impl Stepping {
     }
 }
 
-/// The voters' announcements of this step.
-fn announcements(round: Round<'_>, step: JointStep) -> impl Iterator<Item = Announcement> {
-    let all = round.voters.iter().filter_map(|voter| voter.tether?.announcement);
-    all.filter(move |announcement| announcement.step == step)
+/// How many voters announce this step.
+fn announcing(round: Round<'_>, step: JointStep) -> usize {
+    round.voters.iter().filter_map(|voter| announcement_of(voter, step)).count()
+}
+
+fn announcement_of(voter: &Voter, step: JointStep) -> Option<Announcement> {
+    voter.tether?.announcement.filter(|announcement| announcement.step == step)
 }
