@@ -210,8 +210,7 @@ impl Process {
     }
 
     fn measure(&mut self, exchange: Exchange, round: u64) -> Measurement {
-        let (rate, error) = self.filter.rate().map_or((0.0, 250e-6), |rate| (rate.value, 1e-7 + 3.0 * rate.error));
-        let Some(sample) = exchange.sample(rate, error) else { return Measurement::Impossible };
+        let Some(sample) = self.filter.sample_of(&exchange) else { return Measurement::Impossible };
         if !self.filter.insert(sample) {
             return Measurement::Sample;
         }

@@ -91,6 +91,14 @@ pub struct PeerFilter {
 }
 
 impl PeerFilter {
+    /// The sample of an exchange with this peer. `None` if its readings are impossible at any rate.
+    ///
+    /// A rate from three samples can be far off. It must not reject the very exchanges that would correct it.
+    pub fn sample_of(&self, exchange: &Exchange) -> Option<Sample> {
+        let at_measured_rate = self.rate.and_then(|rate| exchange.sample(rate.value, 1e-7 + 3.0 * rate.error));
+        at_measured_rate.or_else(|| exchange.sample(0.0, UNKNOWN_RATE))
+    }
+
     /// Adds a sample. Returns true if it contradicts the earlier ones: then one of the two oscillators has jumped, and the earlier
     /// samples are dropped.
     pub fn insert(&mut self, sample: Sample) -> bool {

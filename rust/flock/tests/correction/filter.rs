@@ -229,3 +229,21 @@ fn a_wandering_rate_is_followed() {
         assert!(last < 0.6e-6, "seed {seed}: {last}");
     }
 }
+
+/// Three samples happen to lie on a line of 120 ppm. The peer's oscillator has the same rate as this member's, and it answers only
+/// with its own next request, five seconds later.
+#[test]
+fn a_wrong_rate_does_not_reject_the_exchanges_that_correct_it() {
+    const SECOND_NS: u64 = 1_000_000_000;
+    let mut filter = PeerFilter::default();
+    for at_s in [0, 5, 10] {
+        filter.insert(Sample { at_ns: at_s * SECOND_NS, offset_ns: (at_s as i64 - 10) * -120_000, error_ns: 1.3e6 });
+    }
+    assert!(filter.rate().unwrap().value < -100e-6);
+    for at_s in (15..120).step_by(5) {
+        let (t0, t1) = (at_s * SECOND_NS, at_s * SECOND_NS + 100_000);
+        let exchange = Exchange { t0, t1, t2: t1 + 5 * SECOND_NS, t3: t1 + 5 * SECOND_NS + 100_000 };
+        filter.insert(filter.sample_of(&exchange).unwrap());
+    }
+    assert!(filter.rate().unwrap().value.abs() < 1e-6);
+}
