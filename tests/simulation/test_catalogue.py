@@ -170,9 +170,8 @@ def test_a_right_member_does_not_join_a_wrong_pair(seed: int) -> None:
 @pytest.mark.parametrize("seed", [1, 2, 3])
 def test_all_members_step_or_none(nodes, fault, away, from_s, to_s, recovers_s, seed) -> None:
     """A bad time server recovers during the announcement of a step, while members are away. The flock stays one flock."""
-    bad_server = {"members": {"share": 1}, "from_s": 40, "to_s": recovers_s, "kind": {"os_shift": {"offset_s": 3600}}}
     absence = {"members": {"list": away}, "from_s": from_s, "to_s": to_s}
-    data = {"nodes": nodes, "seconds": 420, "clocks": {"kept_right": True}, "faults": [bad_server]}
+    data = {"nodes": nodes, "seconds": 420, "clocks": {"kept_right": True}, "faults": [_bad_server_until(recovers_s)]}
     if fault == "cut":
         data["partitions"] = [absence]
     else:
@@ -180,4 +179,38 @@ def test_all_members_step_or_none(nodes, fault, away, from_s, to_s, recovers_s, 
     members = simulate(data, seed).members
     offsets_us = [member.timestamp_offset_us for member in members]
     assert max(offsets_us) - min(offsets_us) < 100_000
+    assert {member.state for member in members} == {"synchronised"}
+
+
+def _bad_server_until(to_s: float) -> dict:
+    return {"members": {"share": 1}, "from_s": 40, "to_s": to_s, "kind": {"os_shift": {"offset_s": 3600}}}
+
+
+@pytest.mark.parametrize("nodes", [5, 6])
+def test_a_minority_does_not_stay_alone_after_a_step(nodes: int) -> None:
+    """Two members are cut off just after they have promised the step, so only some others have heard that. All follow."""
+    partitions = [{"members": {"first": 2}, "from_s": 120.5, "to_s": 141}]
+    data = {"nodes": nodes, "seconds": 300, "clocks": {"kept_right": True}, "gossip": {"signed": False}}
+    for seed in range(1, 21):
+        members = simulate({**data, "faults": [_bad_server_until(170)], "partitions": partitions}, seed).members
+        assert len({round(member.timestamp_offset_us / 1e6) for member in members}) == 1, seed
+        assert {member.state for member in members} == {"synchronised"}, seed
+
+
+@pytest.mark.parametrize("seed", [1, 2, 3])
+@pytest.mark.parametrize(
+    ("nodes", "fault", "cut_s"),
+    [
+        (4, {"members": {"last": 2}, "kind": "restart", "from_s": 200, "to_s": 205}, (240, 260)),
+        (3, {"members": {"first": 1}, "kind": "move", "from_s": 230}, (180, 290)),
+    ],
+    ids=["half of the flock restarts", "an order on the wrong side"],
+)
+def test_one_order_brings_a_wrong_flock_back(nodes: int, fault: dict, cut_s: tuple[int, int], seed: int) -> None:
+    """The flock has followed a bad server, and its first member is cut off for a while. It stays one flock."""
+    faults = [_bad_server_until(150), fault, {"members": {"first": 1}, "kind": "move", "from_s": 400}]
+    partitions = [{"members": {"first": 1}, "from_s": cut_s[0], "to_s": cut_s[1]}]
+    data = {"nodes": nodes, "seconds": 600, "clocks": {"kept_right": True}, "faults": faults, "partitions": partitions}
+    members = simulate(data, seed).members
+    assert all(abs(member.timestamp_offset_us) < 100_000 for member in members)
     assert {member.state for member in members} == {"synchronised"}

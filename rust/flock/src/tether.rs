@@ -76,6 +76,7 @@ pub(crate) struct Tether {
     slew: f64,
     /// How much faster the reference runs than the oscillator with its rate correction.
     rate_error: f64,
+    are_many_silent: bool,
     /// See [`TetherFields`].
     older_near: u8,
     steps: u8,
@@ -109,6 +110,7 @@ impl Tether {
         let reference = self.find_reference(round, decision);
         self.reference = Some(reference);
         self.older_near = older_near(round);
+        self.are_many_silent = round.partners.are_many_silent();
         let now_ns = decision.now.l_ns.saturating_add(self.flock_ns as i64);
         self.hold = self.trust.judge(round, &reference, members.len() + 1, now_ns);
         let own_os_ns = round.os.offset_ns(decision.now.l_ns);
@@ -174,12 +176,14 @@ impl Tether {
     ) -> Option<i64> {
         self.steps = catching_up::steps(members, self.steps);
         let jump_ns = if round.joined {
-            catching_up::after_missed_step(members, reference, self.flock_ns, self.steps, &self.lateness).or_else(
-                || {
-                    let may_step_alone = round.state == State::Undecided && round.settings.auto_step;
+            let may_step_alone = round.state == State::Undecided && round.settings.auto_step;
+            // A member that is going to make the step itself does so at the exact instant.
+            let promised = self.stepping.promised.filter(|_| self.stepping.imminent_ns().is_none());
+            catching_up::after_missed_step(members, reference, self.flock_ns, self.steps, &self.lateness)
+                .or_else(|| catching_up::after_promise(members, promised?, self.steps))
+                .or_else(|| {
                     catching_up::after_sleep(reference, self.flock_ns, &self.lateness).filter(|_| may_step_alone)
-                },
-            )
+                })
         } else {
             catching_up::before_joining(round, decision, reference, self.flock_ns)
         }?;
@@ -198,6 +202,7 @@ impl Tether {
             now_ns,
             slew: self.slew,
             beside_older: self.older_near > 0,
+            are_many_silent: self.are_many_silent,
             readiness: self.lateness.readiness(),
         }
     }
@@ -213,7 +218,7 @@ impl Tether {
     pub(crate) fn stepped(&mut self) {
         (self.target_ns, self.slew, self.rate_error) = (0.0, 0.0, 0.0);
         self.steps = self.steps.wrapping_add(1);
-        self.lateness.last_late_ns = None;
+        (self.lateness.last_late_ns, self.stepping.promised) = (None, None);
         self.stepping.withdraw();
     }
 

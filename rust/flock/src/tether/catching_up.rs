@@ -7,6 +7,7 @@ use super::Round;
 use super::lateness::Lateness;
 use crate::control::Decision;
 use crate::correction::{CONFIRM_NS, FAR_NS, Reference, median, sorted};
+use crate::packet::JointStep;
 use crate::peer::Process;
 
 /// The jump of a member that has not joined. Nothing reads its disciplined clock yet, so it may jump in either direction.
@@ -22,7 +23,8 @@ pub(super) fn before_joining(
     let os_agrees = reference.has_majority() && near(os_ns, reference_ns);
     let voters = round.voters;
 
-    let is_forming = 2 * voters.iter().filter(|voter| voter.joined).count() < voters.len();
+    let joined = voters.iter().filter(|voter| voter.joined).count();
+    let is_forming = 2 * joined < voters.len();
     if is_forming && os_agrees && !near(reference_ns, flock_ns) {
         return Some(reference_ns); // the OS clocks were set while the flock forms
     }
@@ -30,8 +32,10 @@ pub(super) fn before_joining(
         return None;
     }
     // Its OS clock agrees with the others, so its different time is no evidence against a flock of two or three that exists already.
-    let is_one_flock = voters.iter().all(|voter| voter.joined && near(voter.vote.offset_ns, flock_ns));
-    if !voters.is_empty() && is_one_flock && os_agrees {
+    // Nor are other new members, if half of a flock restarts at once and no OS clock differs.
+    let is_one_flock = voters.iter().filter(|voter| voter.joined).all(|voter| near(voter.vote.offset_ns, flock_ns));
+    let has_half_restarted = joined >= 2 && !is_forming && reference.os.agreeing == reference.os.clocks;
+    if !voters.is_empty() && (joined == voters.len() || has_half_restarted) && is_one_flock && os_agrees {
         return Some(flock_ns);
     }
     // Its OS clock may have been set since the start.
@@ -55,15 +59,24 @@ pub(super) fn after_missed_step(
 ) -> Option<f64> {
     let far_ns = Some(flock_ns + reference.distance_ns).filter(|ns| ns.abs() > FAR_NS && reference.is_clear());
     let reference_ns = far_ns.or(lateness.last_late_ns)?;
-    let has_stepped = |member: &&Process| {
-        let is_later = |steps: u8| steps.wrapping_sub(own_steps).cast_signed() > 0;
-        lateness.has_slept_for(reference_ns) || member.latest.tether.is_some_and(|fields| is_later(fields.steps))
-    };
+    let has_stepped =
+        |member: &&Process| lateness.has_slept_for(reference_ns) || has_made_more_steps(member, own_steps);
     let offsets_ns =
         joined_near(members, reference_ns).filter(has_stepped).filter_map(|member| Some(member.offset?.ns));
     let offsets_ns = sorted(offsets_ns.collect());
     let joined = members.iter().filter(|member| member.latest.synchronised_once).count();
     (2 * offsets_ns.len() > joined).then(|| median(&offsets_ns))
+}
+
+/// The jump of a member that has promised a step, and has not made it because it heard too few others. One member that has made the
+/// step is enough: more than two thirds have promised it then, and they all follow.
+pub(super) fn after_promise(members: &[&Process], promised: JointStep, own_steps: u8) -> Option<f64> {
+    let by_ns = promised.by_ns as f64;
+    joined_near(members, by_ns).any(|member| has_made_more_steps(member, own_steps)).then_some(by_ns)
+}
+
+fn has_made_more_steps(member: &Process, own_steps: u8) -> bool {
+    member.latest.tether.is_some_and(|fields| fields.steps.wrapping_sub(own_steps).cast_signed() > 0)
 }
 
 /// The jump of a member that finds no majority for any time, because the machines have slept for different durations.

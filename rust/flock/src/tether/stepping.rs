@@ -10,7 +10,8 @@
 //!
 //! The second phase counts only packets from the last rounds, in which their senders no longer withdraw. So a member that is cut off
 //! cannot step on promises that the others have taken back since. No protocol makes all members act alike if packets can be lost;
-//! a member that is left behind follows later (`catching_up.rs`).
+//! a member that is left behind follows later (`catching_up.rs`). That ends a split as two-phase commit does: whoever has promised
+//! the step makes it as soon as it sees that anybody has.
 
 use flocktime_core::Discipline;
 
@@ -30,6 +31,9 @@ const BINDING_ROUNDS: u64 = 10;
 /// In so many last rounds, a member that is going to step no longer changes its mind, and accepts the timestamps of members that
 /// have stepped already.
 const FINAL_ROUNDS: u64 = 5;
+/// A member that has promised a step keeps that promise for so many rounds. That outlasts most partitions, and ends before a slew has
+/// changed the distance by much.
+const PROMISE_ROUNDS: u64 = 600;
 
 /// Why the flock cannot be moved to its reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -42,6 +46,8 @@ pub enum OrderRefusal {
     Near,
     /// A member of an earlier version would not make the step.
     OlderMembers,
+    /// More than a third of the listed members are silent. This member may be cut off, and would move only its own side.
+    SilentMembers,
 }
 
 impl OrderRefusal {
@@ -52,6 +58,7 @@ impl OrderRefusal {
             Self::Unclear => "unclear",
             Self::Near => "near",
             Self::OlderMembers => "older_members",
+            Self::SilentMembers => "silent_members",
         }
     }
 }
@@ -64,6 +71,7 @@ pub(super) struct Evidence<'a> {
     pub(super) now_ns: i64,
     pub(super) slew: f64,
     pub(super) beside_older: bool,
+    pub(super) are_many_silent: bool,
     pub(super) readiness: Readiness,
 }
 
@@ -76,6 +84,8 @@ impl Evidence<'_> {
             Err(OrderRefusal::Unclear)
         } else if self.beside_older {
             Err(OrderRefusal::OlderMembers)
+        } else if self.are_many_silent {
+            Err(OrderRefusal::SilentMembers)
         } else {
             Ok(JointStep { is_ordered: true, ..self.proposal() })
         }
@@ -99,7 +109,8 @@ impl Evidence<'_> {
 
     /// Whether this member supports a step whatever the others do.
     fn justifies(&self, step: JointStep) -> bool {
-        self.leads_to_reference(step) && (step.is_ordered || self.readiness >= Readiness::Supports)
+        let is_wanted = if step.is_ordered { !self.are_many_silent } else { self.readiness >= Readiness::Supports };
+        is_wanted && self.leads_to_reference(step)
     }
 
     /// Whether the instant of a step lies in the near future. After a step back, it lies in the far future.
@@ -123,6 +134,8 @@ pub(crate) struct Stepping {
     pub(crate) due_ns: Option<u64>,
     /// The latest step that this member has made.
     pub(crate) made: Option<JointStep>,
+    /// A step that this member has called agreed in the binding rounds. Others may have made it on that word.
+    pub(super) promised: Option<JointStep>,
 }
 
 /// The step that this member announces.
@@ -146,6 +159,7 @@ impl Stepping {
     /// Decides which step this member announces in the coming round, and whether it makes that step.
     pub(super) fn agree(&mut self, round: Round<'_>, evidence: &Evidence<'_>) {
         self.plan = self.plan.filter(|plan| plan.is_final || evidence.is_coming(plan.step));
+        self.promised = self.promised.filter(|&step| evidence.left_ns(step) > -evidence.rounds_ns(PROMISE_ROUNDS));
         if round.state == State::Monitoring || self.plan.is_some_and(|plan| plan.is_final) {
             return; // a member that only monitors announces nothing but its own order
         }
@@ -161,6 +175,10 @@ impl Stepping {
         let agreeing = bound.filter(|voter| announcement_of(voter, step).is_some_and(|each| each.is_agreed)).count();
         let is_soon = evidence.left_ns(step) <= evidence.rounds_ns(FINAL_ROUNDS);
         plan.is_final = is_soon && plan.is_agreed && is_two_thirds_with_own(agreeing);
+        // The packets of the coming round count too, if the binding rounds begin within it.
+        if plan.is_agreed && evidence.left_ns(step) <= evidence.rounds_ns(BINDING_ROUNDS + 1) {
+            self.promised = Some(step);
+        }
         self.plan = Some(plan);
     }
 
