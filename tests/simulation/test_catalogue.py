@@ -186,15 +186,29 @@ def _bad_server_until(to_s: float) -> dict:
     return {"members": {"share": 1}, "from_s": 40, "to_s": to_s, "kind": {"os_shift": {"offset_s": 3600}}}
 
 
-@pytest.mark.parametrize("nodes", [5, 6])
-def test_a_minority_does_not_stay_alone_after_a_step(nodes: int) -> None:
-    """Two members are cut off just after they have promised the step, so only some others have heard that. All follow."""
-    partitions = [{"members": {"first": 2}, "from_s": 120.5, "to_s": 141}]
+@pytest.mark.parametrize(("nodes", "cut", "from_s"), [(5, 2, 120.5), (6, 2, 120.5), (6, 3, 121), (8, 4, 121)])
+def test_a_minority_does_not_stay_alone_after_a_step(nodes: int, cut: int, from_s: float) -> None:
+    """Members are cut off just after they have promised the step, so only some others have heard that. All follow."""
+    partitions = [{"members": {"first": cut}, "from_s": from_s, "to_s": 141}]
     data = {"nodes": nodes, "seconds": 300, "clocks": {"kept_right": True}, "gossip": {"signed": False}}
     for seed in range(1, 21):
-        members = simulate({**data, "faults": [_bad_server_until(170)], "partitions": partitions}, seed).members
-        assert len({round(member.timestamp_offset_us / 1e6) for member in members}) == 1, seed
-        assert {member.state for member in members} == {"synchronised"}, seed
+        outcome = simulate({**data, "faults": [_bad_server_until(170)], "partitions": partitions}, seed)
+        assert len({round(member.timestamp_offset_us / 1e6) for member in outcome.members}) == 1, seed
+        assert {member.state for member in outcome.members} == {"synchronised"}, seed
+        assert outcome.totals.clocks_backward == 0, seed
+
+
+@pytest.mark.parametrize("new", [1, 2])
+def test_new_members_do_not_join_a_faulty_pair(new: int) -> None:
+    """They start in a partition in which they hear only two members that claim to be an hour ahead."""
+    faults = [
+        {"members": {"last": 2}, "kind": {"runaway": {"offset_s": 3600}}},
+        {"members": {"list": [4, 3][:new]}, "kind": "restart", "from_s": 0.1, "to_s": 5},
+    ]
+    partitions = [{"members": {"last": 2 + new}, "from_s": 0, "to_s": 60}]
+    data = {"nodes": 7, "seconds": 200, "clocks": {"kept_right": True}, "faults": faults, "partitions": partitions}
+    for seed in range(1, 6):
+        assert all(abs(member.timestamp_offset_us) < 100_000 for member in simulate(data, seed).members[:5]), seed
 
 
 @pytest.mark.parametrize("seed", [1, 2, 3])

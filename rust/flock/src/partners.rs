@@ -125,10 +125,15 @@ impl Partners {
         self.present.push(returned);
     }
 
+    /// How many members this one asks, whether they answer or not.
+    pub(crate) fn count(&self) -> usize {
+        self.present.len() + self.lost.len()
+    }
+
     /// Whether more than a third of the members that this one asks do not answer, counting this member too.
     pub(crate) fn are_many_silent(&self) -> bool {
         let unanswered = self.present.iter().filter(|partner| partner.unanswered >= MAX_UNANSWERED).count();
-        3 * (unanswered + self.lost.len()) > self.present.len() + self.lost.len() + 1
+        3 * (unanswered + self.lost.len()) > self.count() + 1
     }
 
     pub(crate) fn has_candidates(&self) -> bool {

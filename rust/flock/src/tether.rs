@@ -38,7 +38,7 @@ mod stepping;
 mod trust;
 
 use crate::control::{Decision, Steer};
-use crate::correction::{Reference, State, median, shared_slew, sorted};
+use crate::correction::{CONFIRM_NS, Reference, State, median, shared_slew, sorted};
 use crate::host::OsTime;
 use crate::packet::{JointStep, MAX_OLDER_NEAR, Packet, TetherFields};
 use crate::partners::Partners;
@@ -61,6 +61,8 @@ const RATE_ERROR_ROUNDS: f64 = 30.0;
 /// The OS clock of a silent peer counts for so many rounds. A member then notices a partition before its reference changes, so both
 /// sides hold with the same target.
 const OS_CLOCK_ROUNDS: u64 = 2 * HEARD_ROUNDS;
+/// After a step, peers that have not made it get so many rounds to follow. Until then, they must not vote this member back.
+const FOLLOWING_ROUNDS: u8 = 60;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Tether {
@@ -80,6 +82,8 @@ pub(crate) struct Tether {
     /// See [`TetherFields`].
     older_near: u8,
     steps: u8,
+    /// Counts down from [`FOLLOWING_ROUNDS`].
+    following_rounds: u8,
     trust: Trust,
     lateness: Lateness,
     pub(crate) stepping: Stepping,
@@ -110,6 +114,7 @@ impl Tether {
         let reference = self.find_reference(round, decision);
         self.reference = Some(reference);
         self.older_near = older_near(round);
+        self.following_rounds = self.following_rounds.saturating_sub(1);
         self.are_many_silent = round.partners.are_many_silent();
         let now_ns = decision.now.l_ns.saturating_add(self.flock_ns as i64);
         self.hold = self.trust.judge(round, &reference, members.len() + 1, now_ns);
@@ -217,9 +222,16 @@ impl Tether {
     /// Otherwise they would brake for four minutes, and overshoot by 60 ms.
     pub(crate) fn stepped(&mut self) {
         (self.target_ns, self.slew, self.rate_error) = (0.0, 0.0, 0.0);
-        self.steps = self.steps.wrapping_add(1);
+        (self.steps, self.following_rounds) = (self.steps.wrapping_add(1), FOLLOWING_ROUNDS);
         (self.lateness.last_late_ns, self.stepping.promised) = (None, None);
         self.stepping.withdraw();
+    }
+
+    /// Whether a member of the flock has yet to make the step that this member has just made.
+    pub(crate) fn has_left_behind(&self, peer: &Process) -> bool {
+        let has_one_step_less = peer.latest.tether.is_some_and(|fields| fields.steps.wrapping_add(1) == self.steps);
+        let is_elsewhere = peer.offset.is_some_and(|offset| offset.ns.abs() > CONFIRM_NS);
+        self.following_rounds > 0 && peer.latest.synchronised_once && has_one_step_less && is_elsewhere
     }
 
     /// The tether's part in the correction of a round.

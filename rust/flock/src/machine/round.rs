@@ -21,7 +21,7 @@ impl Machine {
         let (number, tuning) = (self.schedule.round(), &settings.tuning);
         let now = Now { h_ns: now_ns, l_ns: control.discipline.at(now_ns) };
         peers.measure_offsets(number, now, tuning.round_ns);
-        let voters = peers.choose_voters(number, control.is_settled());
+        let voters = peers.choose_voters(number, control.is_settled(), |peer| tether.has_left_behind(peer));
         let mut decision = control.decide(&voters, peers.heard(number).count(), now, &os, tether.os_median_ns());
         peers.own_clock_moved(decision.moved_ns);
         peers.suspect(&decision.step, number, tether.os_median_ns(), tuning.max_drift_ns);

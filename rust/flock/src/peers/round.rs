@@ -128,9 +128,15 @@ impl Peers {
     }
 
     /// Chooses the peers that vote in this round: one for each origin, and those that were heard last. If `settled`, this member has
-    /// been synchronised for a while and counts only synchronised peers.
-    pub(crate) fn choose_voters(&mut self, round: u64, settled: bool) -> Vec<Voter> {
-        let measured: Vec<(usize, &Process)> = self.measured().collect();
+    /// been synchronised for a while and counts only synchronised peers. A peer that `is_left_behind` has no vote.
+    pub(crate) fn choose_voters(
+        &mut self,
+        round: u64,
+        settled: bool,
+        is_left_behind: impl Fn(&Process) -> bool,
+    ) -> Vec<Voter> {
+        let measured: Vec<(usize, &Process)> =
+            self.measured().filter(|(_, process)| !is_left_behind(process)).collect();
         let those = |may_vote: &dyn Fn(&Process) -> bool| -> Vec<(usize, &Process)> {
             measured.iter().copied().filter(|(_, process)| may_vote(process)).collect()
         };

@@ -35,7 +35,9 @@ pub(super) fn before_joining(
     // Nor are other new members, if half of a flock restarts at once and no OS clock differs.
     let is_one_flock = voters.iter().filter(|voter| voter.joined).all(|voter| near(voter.vote.offset_ns, flock_ns));
     let has_half_restarted = joined >= 2 && !is_forming && reference.os.agreeing == reference.os.clocks;
-    if !voters.is_empty() && (joined == voters.len() || has_half_restarted) && is_one_flock && os_agrees {
+    // In a partition, the voters may be the few faulty members of a larger flock.
+    let hears_flock = !voters.is_empty() && 3 * (voters.len() + 1) >= 2 * (round.partners.count() + 1);
+    if hears_flock && (joined == voters.len() || has_half_restarted) && is_one_flock && os_agrees {
         return Some(flock_ns);
     }
     // Its OS clock may have been set since the start.
