@@ -16,7 +16,10 @@ from hypothesis import HealthCheck, settings
 
 import flocktime
 from tests import quick
-from tests.databases import mariadb, postgres, postgres_pair  # noqa: F401  # fixtures
+from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
+
+#: These tests configure Django, which a process can do only once. So they run only if their folder is named.
+collect_ignore = ["orms"]
 
 PLUGIN = "flocktime.testing.plugin"
 

@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import getpass
 import os
 import shutil
 import subprocess
 import tempfile
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -39,7 +40,7 @@ def postgres_primary() -> Iterator[str]:
     """Run a PostgreSQL server. Yields the folder with its socket."""
     with _folder() as folder:
         data = folder / "data"
-        _run(_postgres("initdb"), "--no-sync", "--auth=trust", "--username=postgres", "--encoding=UTF8", data)
+        _run(postgres_tool("initdb"), "--no-sync", "--auth=trust", "--username=postgres", "--encoding=UTF8", data)
         with _started(folder):
             yield str(folder)
 
@@ -49,7 +50,7 @@ def postgres_replica(primary: str) -> Iterator[str]:
     """Run a replica of a PostgreSQL server. Yields the folder with its socket."""
     with _folder() as folder:
         copy = ["--checkpoint=fast", "--no-sync", "--write-recovery-conf", "-D", folder / "data"]
-        _run(_postgres("pg_basebackup"), "--host", primary, "--username=postgres", *copy)
+        _run(postgres_tool("pg_basebackup"), "--host", primary, "--username=postgres", *copy)
         with _started(folder):
             yield str(folder)
 
@@ -58,14 +59,14 @@ def postgres_replica(primary: str) -> Iterator[str]:
 def _started(folder: Path) -> Iterator[None]:
     data = folder / "data"
     options = f"-k {folder} -c listen_addresses='' -c fsync=off"
-    _run(_postgres("pg_ctl"), "start", "--wait", "-D", data, "-l", folder / "log", "-o", options)
+    _run(postgres_tool("pg_ctl"), "start", "--wait", "-D", data, "-l", folder / "log", "-o", options)
     try:
         yield
     finally:
-        _run(_postgres("pg_ctl"), "stop", "--wait", "--mode=immediate", "-D", data)
+        _run(postgres_tool("pg_ctl"), "stop", "--wait", "--mode=immediate", "-D", data)
 
 
-def _postgres(tool: str) -> Path:
+def postgres_tool(tool: str) -> Path:
     """The path of a tool of the latest PostgreSQL."""
     tools = [Path(found).parent] if (found := shutil.which("initdb")) else []
     tools += sorted(Path("/usr/lib/postgresql").glob("*/bin"), key=lambda path: float(path.parent.name))
@@ -82,17 +83,46 @@ def mariadb() -> Iterator[str]:
     with _folder() as folder:
         data = f"--datadir={folder / 'data'}"
         _run("mariadb-install-db", "--no-defaults", "--auth-root-authentication-method=normal", data)
-        command = ["mariadbd", "--no-defaults", data, f"--socket={folder / 'socket'}", "--skip-networking"]
-        with subprocess.Popen(command, stderr=subprocess.PIPE, text=True, **UNPRIVILEGED) as server:
-            try:
-                assert server.stderr
-                lines = []
-                while "ready for connections" not in (line := server.stderr.readline()):
-                    assert line, "".join(lines)
-                    lines.append(line)
-                yield str(folder / "socket")
-            finally:
-                server.terminate()
+        # Debian's configuration has this character set. Without any, MariaDB 10 uses latin1.
+        with _serving(
+            ["mariadbd", "--no-defaults", data, "--character-set-server=utf8mb4"], folder, UNPRIVILEGED
+        ) as socket:
+            yield socket
+
+
+@pytest.fixture(scope="session")
+def mysql() -> Iterator[str]:
+    """The socket of a MySQL server. Debian has none, so ``MYSQLD`` names the program, for example that of conda-forge."""
+    program = os.environ.get("MYSQLD")
+    if not program:
+        pytest.skip("MYSQLD does not name a MySQL server")
+    with _folder() as folder:
+        # The unprivileged user may not reach the program, and this server accepts root.
+        command = [program, "--no-defaults", f"--datadir={folder / 'data'}", f"--user={getpass.getuser()}"]
+        subprocess.run([*command, "--initialize-insecure"], capture_output=True, check=True)
+        with _serving([*command, "--mysqlx=OFF"], folder, {}) as socket:
+            yield socket
+
+
+@contextmanager
+def _serving(command: list[str], folder: Path, user: dict[str, Any]) -> Iterator[str]:
+    """Run MySQL or MariaDB, without waits for the disk. Yields the socket."""
+    socket, log = folder / "socket", folder / "log"
+    command = [
+        *command,
+        f"--socket={socket}",
+        "--skip-networking",
+        "--innodb-flush-log-at-trx-commit=0",
+        "--sync-binlog=0",
+    ]
+    with log.open("w") as output, subprocess.Popen(command, stderr=output, **user) as server:
+        try:
+            while "ready for connections" not in log.read_text():
+                with suppress(subprocess.TimeoutExpired):
+                    assert server.wait(0.05) is None, log.read_text()
+            yield str(socket)
+        finally:
+            server.kill()
 
 
 @contextmanager

@@ -34,6 +34,11 @@ LAYERS = [
 TESTING = "flocktime.testing"
 #: Packages of extras that a module may import.
 EXTRAS = {
+    "flocktime.integrations._celery_results": {"celery"},
+    "flocktime.integrations._django_middleware": {"asgiref", "django"},
+    "flocktime.integrations._django_packages": {"django", "django_filters", "rest_framework"},
+    "flocktime.integrations.replication._django_table": {"django"},
+    "flocktime.integrations.replication._sqlalchemy_table": {"sqlalchemy"},
     "flocktime.integrations.prometheus": {"prometheus_client"},
     "flocktime.stream.kafka": {"confluent_kafka"},
     "flocktime.testing.plugin": {"pytest"},

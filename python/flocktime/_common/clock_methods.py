@@ -6,18 +6,19 @@ and the sleep differ very little by then, so that three readings are enough.
 
 from __future__ import annotations
 
+import os
 import time
 from datetime import timedelta
 
 from flocktime._common import Single
 from flocktime._common.arguments import seconds_us
-from flocktime._common.errors import _epoch, _no_timestamp, _span
+from flocktime._common.errors import _epoch, _invalid, _no_timestamp, _span
 from flocktime._common.intervals import KERNEL_REFUSES, Interval, TimeUnknown, WaitTimeout
 from flocktime._common.steady import monotonic_ns
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from typing import NoReturn
+    from typing import Literal, NoReturn
 
     from flocktime._backend import Timestamp
     from flocktime._common.intervals import Reading
@@ -37,6 +38,8 @@ LEAST_NS = 25_000
 NEAR_NS = 3_000_000
 #: The thread gives up after this time, so that a cancelled task does not leave one behind.
 THREAD_S = 0.1
+#: A clock merges nothing within a day of the largest time.
+LAST_DAY_US = 86_400_000_000
 
 
 class ClockMethods(Single):
@@ -49,11 +52,52 @@ class ClockMethods(Single):
 
         @property
         def epoch(self) -> int: ...
+        @property
+        def max_drift(self) -> timedelta | None: ...
+        def now(self) -> Timestamp: ...
+        def update(self, ts: Timestamp, *, on_drift: Literal["ignore"] | None = None) -> Timestamp: ...
+        def offset_of(self, ts: Timestamp) -> timedelta: ...
         def _bounded_reading(self) -> Reading: ...
         def _is_moved_by_hand(self) -> bool: ...
         def _is_refused(self) -> bool: ...
         @staticmethod
         def _set_timer_slack(ns: int) -> int: ...
+
+    def now_after(self, stored: Timestamp | None) -> Timestamp:
+        """Issue a timestamp that is greater than one from your own storage, such as a database row or a cache entry.
+
+        Unlike ``update``, it refuses no timestamp and counts nothing against a peer. The clock merges ``stored`` only if
+        it is within the drift limit and not in a later epoch. Otherwise the clock stays with its own time, and the result
+        is ``stored`` plus one count, with a random node id. Later timestamps of this clock can then be smaller than the result.
+
+        Args:
+            stored: the timestamp to follow. With ``None``, for a row that does not exist yet, the call equals ``now``.
+
+        Raises:
+            InvalidTimestamp: ``stored`` has the last count of the last epoch, so that no timestamp can follow it.
+            ClockError: as for ``now``.
+
+        >>> clock = Clock()
+        >>> stored = clock.now() + timedelta(days=9000)
+        >>> clock.now_after(stored) > stored > clock.now()
+        True
+        """
+        if stored is not None and not isinstance(stored, self._Timestamp):
+            raise _no_timestamp("stored must be a Timestamp or None", stored)
+        issued = self.now()
+        if stored is None or issued > stored:
+            return issued
+        if stored.epoch == issued.epoch and self._is_within_limit(stored):
+            # Another node id, because a stored timestamp with this clock's own id is no evidence of a collision.
+            stand_in = self._Timestamp(stored.physical_us, stored.logical, node=issued.node ^ 1, epoch=stored.epoch)
+            issued = self.update(stand_in, on_drift="ignore")  # the limit of a flock may have shrunk meanwhile
+        return issued if issued > stored else successor(stored)
+
+    def _is_within_limit(self, ts: Timestamp) -> bool:
+        if ts.physical_us > self._Timestamp.MAX.physical_us - LAST_DAY_US:
+            return False
+        limit = self.max_drift
+        return limit is None or self.offset_of(ts) <= limit
 
     def interval(self) -> Interval:
         """Return the interval that contains true time (UTC).
@@ -195,6 +239,17 @@ class ClockMethods(Single):
     def _at(self, us: int, epoch: int) -> Timestamp:
         """The smallest timestamp of a microsecond, or of the nearest one that a timestamp can hold."""
         return self._Timestamp(min(max(0, us), self._Timestamp.MAX.physical_us), epoch=epoch)
+
+
+def successor(ts: Timestamp) -> Timestamp:
+    """The timestamp plus one count, with a random node id.
+
+    No clock has issued the result. With the id of a clock, two changes to copies of one row would get the same timestamp.
+    """
+    count = int.from_bytes(ts.to_bytes()[:10]) + 1
+    if count == 1 << 80:
+        raise _invalid("fields", "no timestamp is greater than the stored one; replace it", None, str(ts))
+    return ts.from_bytes(count.to_bytes(10) + os.urandom(6))
 
 
 def _left_ns(reading: Reading, ts: Timestamp) -> int | None:

@@ -1,4 +1,4 @@
-"""Celery: ``connect(clock)`` adds a timestamp to each task that is sent, and merges it before the task runs."""
+"""Celery: ``connect(clock)`` adds a timestamp to each task that is sent, and to each result, and merges them."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING, Any
 
 from celery.signals import before_task_publish, task_prerun  # type: ignore[import-untyped]
 
+from flocktime.integrations import _celery_results
 from flocktime.integrations._carriers import clock_and_flock
 from flocktime.integrations.headers import extract, inject
 
@@ -20,6 +21,9 @@ def connect(clock: Clock | Flock) -> None:
 
     Call it once where the application is defined, so that workers and processes that send tasks both do. Timestamps that
     a task issues are then greater than those that were issued before it was sent. Retries and chains are sent anew.
+
+    Results carry a timestamp too. So a caller that fetches a result, and the callback of a chord, come after the tasks
+    that they have waited for. ``docs/deployment.md`` says which result backends store the timestamp.
 
     If the clock cannot issue a timestamp, Celery logs the error, and the task is sent or runs nevertheless.
 
@@ -39,3 +43,4 @@ def connect(clock: Clock | Flock) -> None:
 
     before_task_publish.connect(on_publish, weak=False)
     task_prerun.connect(on_start, weak=False)
+    _celery_results.connect(clock)

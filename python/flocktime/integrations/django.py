@@ -1,25 +1,37 @@
-"""``TimestampField``: a model field of Django for timestamps."""
+"""Django: ``TimestampField`` is a model field for timestamps, and ``FlocktimeMiddleware`` an entry for ``MIDDLEWARE``."""
 
 # mypy: disable-error-code="import-untyped, misc"
 # Django has no type hints.
 
 from __future__ import annotations
 
-from functools import cache
-from typing import Any
+from collections.abc import Callable
+from functools import cache, wraps
+from typing import TYPE_CHECKING, Any
 
 from django.apps import apps
 from django.core.exceptions import ValidationError
+from django.db import router
 from django.db.migrations.serializer import BaseSerializer
 from django.db.migrations.writer import MigrationWriter
-from django.db.models import BinaryField, Value
+from django.db.models import BinaryField, DateTimeField, F, Func, QuerySet, Value
 from django.db.models.expressions import ExpressionList
 from django.db.models.lookups import Exact
+from django.db.models.query_utils import DeferredAttribute
+from django.db.models.signals import class_prepared
 from django.forms import CharField
+from django.utils.timezone import is_naive, make_aware
 
 from flocktime import Clock, InvalidTimestamp, Timestamp
+from flocktime.integrations import _columns
+from flocktime.integrations._carriers import clock_and_flock
+from flocktime.integrations._django_middleware import FlocktimeMiddleware
+from flocktime.integrations._django_packages import describe_to_packages
 
-__all__ = ["TimestampField"]
+if TYPE_CHECKING:
+    from flocktime import Flock
+
+__all__ = ["FlocktimeMiddleware", "NowAfter", "TimestampField", "fill_timestamps"]
 
 #: The admin escapes special characters in the primary keys of its URLs, as ``_22`` for a quotation mark. It escapes only keys
 #: that are strings, but unescapes all of them. This restores those parts of a timestamp's text that look like such an escape.
@@ -35,11 +47,49 @@ class TimestampField(BinaryField):
     change the field, unless it has ``editable=True``.
 
     Queries, forms and fixtures accept a ``Timestamp``, its texts, ``to_str`` and ``to_hex``, and its bytes. Any other
-    value raises ``ValidationError``.
+    value raises ``ValidationError``. Django REST framework and django-filter treat the field as text.
+
+    Args:
+        auto_now: a clock or flock. Each ``save()`` then sets the field, above the row's previous value, also with
+            ``update_fields``. For ``QuerySet.update``, use ``NowAfter``.
+
+    Raises:
+        TypeError: ``auto_now`` is neither a clock nor a flock.
+
+    >>> changed = TimestampField(auto_now=Clock())
     """
 
     description = "A timestamp of flocktime"
     empty_strings_allowed = False
+
+    def __init__(self, *args: Any, auto_now: Clock | Flock | None = None, **kwargs: Any) -> None:
+        self._auto_now_clock = None if auto_now is None else clock_and_flock(auto_now)[0]
+        super().__init__(*args, **kwargs)
+
+    def contribute_to_class(self, cls: Any, name: str, **kwargs: Any) -> None:
+        """Add the field to a model."""
+        super().contribute_to_class(cls, name, **kwargs)
+        describe_to_packages(TimestampField)
+        if self._sets_itself():
+            setattr(cls, self.attname, _SetByDatabase(self))
+            if not cls._meta.abstract:
+                cls.save_base = _always_saving(cls.save_base, name)
+
+    def pre_save(self, model_instance: Any, add: bool) -> Any:
+        """The value to save. With ``auto_now``, an UPDATE computes it, and the object loads it when it is used."""
+        if not self._sets_itself():
+            return super().pre_save(model_instance, add)
+        clock = self._clock_for(model_instance)
+        timestamp = clock._now_on_the_side() if add else _OUTDATED
+        setattr(model_instance, self.attname, timestamp)
+        return timestamp if add else NowAfter(clock, self.name)
+
+    def _sets_itself(self) -> bool:
+        return self._auto_now_clock is not None
+
+    def _clock_for(self, _row: Any) -> Clock:
+        assert self._auto_now_clock is not None
+        return self._auto_now_clock
 
     def db_type(self, connection: Any) -> Any:
         """The type of the column."""
@@ -95,6 +145,109 @@ class TimestampField(BinaryField):
         return super().formfield(**{"form_class": _Text, "empty_value": None, **kwargs})
 
 
+class NowAfter(Func):
+    """An expression for ``QuerySet.update``: ``clock.now_after`` of a field's previous value.
+
+    The database compares both within the statement. The clock does not merge the row's value.
+
+    Args:
+        clock: the clock of this process, or its flock.
+        field: the name of the ``TimestampField``.
+
+    Raises:
+        TypeError: ``clock`` is neither a clock nor a flock.
+
+    >>> values = {"paid": True, "changed": NowAfter(Clock(), "changed")}  # Order.objects.update(**values)
+    """
+
+    def __init__(self, clock: Clock | Flock, field: str) -> None:
+        super().__init__(F(field), output_field=TimestampField())
+        self._clock, _ = clock_and_flock(clock)
+
+    def as_sql(self, compiler: Any, connection: Any, **_: Any) -> tuple[str, tuple[bytes, ...]]:
+        """The SQL and its parameters."""
+        if connection.vendor == "sqlite":
+            connection.ensure_connection()
+            # SQLite refuses to replace a function while a query is being read.
+            if getattr(connection, "_flocktime_prepared", None) is not connection.connection:
+                _columns.add_sqlite_function(connection.connection)
+                connection._flocktime_prepared = connection.connection
+        old, _parameters = compiler.compile(self.source_expressions[0])
+        now = self._clock._now_on_the_side().to_bytes()
+        sql = _columns.now_after_sql(connection.vendor, old=old, now="%s", node="%s", again="%s")
+        return sql, (now, _columns.random_node(), now)
+
+
+#: Stands in an object for a value that the database has computed. If the value were missing instead, Django would take the field
+#: as deferred, and refuse to save a copy of the object.
+_OUTDATED = Ellipsis
+
+
+class _SetByDatabase(DeferredAttribute):
+    """The attribute of a field with ``auto_now``. It loads an outdated value anew."""
+
+    def __get__(self, instance: Any, cls: Any = None) -> Any:
+        if instance is not None and instance.__dict__.get(self.field.attname) is _OUTDATED:
+            del instance.__dict__[self.field.attname]
+        return super().__get__(instance, cls)
+
+    def __set__(self, instance: Any, value: Any) -> None:
+        instance.__dict__[self.field.attname] = value
+
+
+def _always_saving(save_base: Callable[..., None], name: str) -> Callable[..., None]:
+    """A model's ``save_base`` that adds a field to ``update_fields``. Django has no hook for that."""
+
+    @wraps(save_base)
+    def save_with_field(self: Any, *args: Any, update_fields: Any = None, **kwargs: Any) -> None:
+        if update_fields:
+            update_fields = frozenset({*update_fields, name})
+        save_base(self, *args, update_fields=update_fields, **kwargs)
+        self.__dict__.setdefault(name, _OUTDATED)  # Django 6 removes the value of an expression on MySQL
+
+    return save_with_field
+
+
+def fill_timestamps(model: str, field: str, *, source: str) -> Callable[[Any, Any], None]:
+    """A function for ``migrations.RunPython`` that fills the empty cells of a ``TimestampField`` from a ``DateTimeField``.
+
+    The rows keep their order. Rows with equal times get different timestamps, in the order of their primary keys. A row
+    without a time gets a timestamp of 1970. Other fields do not change.
+
+    Args:
+        model: the label of the model, such as ``"shop.Payment"``.
+        field: the name of the ``TimestampField``.
+        source: the name of the ``DateTimeField``.
+
+    Raises:
+        TypeError: in the migration, if one of the fields has another type.
+        InvalidTimestamp: in the migration, if a time is before 1970 or after 2112.
+
+    >>> from django.db.migrations import RunPython
+    >>> operation = RunPython(fill_timestamps("shop.Payment", "at", source="created_at"), RunPython.noop)
+    """
+
+    def fill(migrated_apps: Any, schema_editor: Any) -> None:
+        migrated, alias = migrated_apps.get_model(model), schema_editor.connection.alias
+        for name, kind in ((field, TimestampField), (source, DateTimeField)):
+            if not isinstance(found := migrated._meta.get_field(name), kind):
+                raise TypeError(f"{model}.{name} must be a {kind.__name__}, not a {type(found).__name__}")
+        if not router.allow_migrate_model(alias, migrated):
+            return
+        table = QuerySet(migrated, using=alias)  # a manager could hide rows
+        empty = table.filter(**{f"{field}__isnull": True}).order_by("pk").values_list("pk", source)
+        convert, remaining = _columns.timestamps_of_old_rows(), empty
+        while rows := list(remaining[: _columns.FILLED_ROWS]):
+            filled = []
+            for key, moment in rows:
+                aware = make_aware(moment) if moment is not None and is_naive(moment) else moment
+                filled.append(migrated(pk=key, **{field: convert(aware)}))
+            table.bulk_update(filled, [field])
+            remaining = empty.filter(pk__gt=rows[-1][0])
+
+    return fill
+
+
 @cache
 def _sending_bytes(lookup: Any) -> Any:
     """A subclass that creates instances of the lookup itself, so that queries can still be pickled and compared."""
@@ -140,10 +293,15 @@ class _ObjectId(Exact):
         return _restored(value) if isinstance(value, str) else value
 
 
-# Nothing happens in a project without the admin.
-apps.lazy_model_operation(
-    lambda entry: entry._meta.get_field("object_id").register_lookup(_ObjectId), ("admin", "logentry")
-)
+def _prepare_admin_history(sender: Any, **_: Any) -> None:
+    if sender._meta.label == "admin.LogEntry":
+        sender._meta.get_field("object_id").register_lookup(_ObjectId)
+
+
+# The admin's model may be loaded before or after this module, or never.
+class_prepared.connect(_prepare_admin_history)
+if _log_entry := apps.all_models.get("admin", {}).get("logentry"):
+    _prepare_admin_history(_log_entry)
 
 
 class _Text(CharField):

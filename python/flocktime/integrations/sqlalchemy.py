@@ -1,4 +1,4 @@
-"""``TimestampType``: a column type of SQLAlchemy for timestamps.
+"""``TimestampType``: a column type of SQLAlchemy for timestamps. ``NowAfter`` and ``fill_timestamps`` set such columns.
 
 >>> from sqlalchemy import Column, MetaData, Table
 >>> events = Table("events", MetaData(), Column("at", TimestampType, primary_key=True))
@@ -9,15 +9,23 @@ With ``type_annotation_map = {Timestamp: TimestampType}`` in a declarative base,
 from __future__ import annotations
 
 from collections.abc import Callable
-from typing import Any
+from datetime import UTC, tzinfo
+from typing import TYPE_CHECKING, Any
 
+import sqlalchemy as sa
 from sqlalchemy import Dialect
+from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.types import BINARY, LargeBinary, TypeDecorator
 
-from flocktime import Timestamp
+from flocktime import Clock, Timestamp
 from flocktime._common.errors import no_timestamp_message
+from flocktime.integrations import _columns
+from flocktime.integrations._carriers import clock_and_flock
 
-__all__ = ["TimestampType"]
+if TYPE_CHECKING:
+    from flocktime import Flock
+
+__all__ = ["NowAfter", "TimestampType", "fill_timestamps"]
 
 
 class TimestampType(TypeDecorator[Timestamp]):
@@ -61,3 +69,119 @@ class TimestampType(TypeDecorator[Timestamp]):
     def process_result_value(self, value: Any, dialect: Dialect) -> Timestamp | None:  # noqa: ARG002
         """Convert a value of the database back, unless psycopg has done that: ``register(load=True)``."""
         return value if value is None or isinstance(value, Timestamp) else Timestamp.from_bytes(value)
+
+
+class NowAfter(sa.ColumnElement[Timestamp]):
+    """The ``onupdate`` of a timestamp column that rises with each UPDATE: ``clock.now_after`` of the row's previous value.
+
+    The database compares both within the statement, so it also covers bulk updates and concurrent writers. The clock does
+    not merge the row's value. A statement that sets the column itself wins, as with any ``onupdate``.
+
+    Args:
+        clock: the clock of this process, or its flock.
+
+    Raises:
+        TypeError: ``clock`` is neither a clock nor a flock.
+
+    >>> from sqlalchemy import Column
+    >>> clock = Clock()
+    >>> changed = Column("changed", TimestampType, default=clock.now, onupdate=NowAfter(clock))
+    """
+
+    type = TimestampType()
+    inherit_cache = False
+
+    def __init__(self, clock: Clock | Flock) -> None:
+        self._clock, _ = clock_and_flock(clock)
+        if not sa.event.contains(sa.Pool, "checkout", _prepare_sqlite):
+            sa.event.listen(sa.Pool, "checkout", _prepare_sqlite)
+
+    def _now(self) -> Timestamp:
+        return self._clock._now_on_the_side()
+
+
+@compiles(NowAfter)
+def _compile_now_after(element: NowAfter, compiler: Any, **options: Any) -> str:
+    if compiler.dialect.name == "default":  # str(statement)
+        return "now_after()"
+    # The columns of a mixin are copies that share this element, so only the statement tells which column is meant.
+    table = getattr(compiler.stack[-1]["selectable"], "table", None) if compiler.stack else None
+    columns = [each for each in getattr(table, "c", ()) if getattr(each.onupdate, "arg", None) is element]
+    if len(columns) != 1:
+        raise sa.exc.CompileError("NowAfter must be the onupdate of one column of the table. Give each column its own")
+    now = sa.bindparam(None, callable_=element._now, type_=TimestampType)
+    node = sa.bindparam(None, callable_=_columns.random_node, type_=LargeBinary)
+    parts = {"old": columns[0], "now": now, "node": node, "again": now}
+    compiled = {name: compiler.process(part, **options) for name, part in parts.items()}
+    return _columns.now_after_sql(compiler.dialect.name, **compiled)
+
+
+def _prepare_sqlite(connection: Any, record: Any, _proxy: Any) -> None:
+    if hasattr(connection, "create_function") and "flocktime" not in record.info:
+        _columns.add_sqlite_function(connection)
+        record.info["flocktime"] = True
+
+
+def fill_timestamps(
+    connection: sa.Connection,
+    table: str,
+    column: str,
+    *,
+    source: str,
+    timezone: tzinfo = UTC,
+    schema: str | None = None,
+) -> int:
+    """Fill the empty cells of a timestamp column from a datetime column, for example in a migration of Alembic.
+
+    The rows keep their order. Rows with equal times get different timestamps, in the order of their primary keys. A row
+    without a time gets a timestamp of 1970. Other columns do not change. The caller commits.
+
+    Args:
+        connection: in Alembic, ``op.get_bind()``.
+        table, column, schema: the names of the timestamp column and its table in the database.
+        source: the name of the datetime column, such as ``"created_at"``.
+        timezone: the time zone of values that have none.
+
+    Returns:
+        The number of rows that were filled.
+
+    Raises:
+        ValueError: the table has no primary key, or lacks one of the columns.
+        TypeError: ``source`` is no datetime column.
+        InvalidTimestamp: a time is before 1970 or after 2112.
+
+    >>> with sa.create_engine("sqlite://").begin() as connection:
+    ...     _ = connection.exec_driver_sql("CREATE TABLE notes (id int PRIMARY KEY, created datetime, at blob)")
+    ...     _ = connection.exec_driver_sql("INSERT INTO notes VALUES (1, '2026-03-01 12:00:00', NULL)")
+    ...     fill_timestamps(connection, "notes", "at", source="created")
+    1
+    """
+    found = sa.Table(table, sa.MetaData(), schema=schema, autoload_with=connection, resolve_fks=False)
+    for name in (column, source):
+        if name not in found.c:
+            raise ValueError(f"{table} has no column {name!r}. Its columns are {', '.join(found.c.keys())}")
+    if not isinstance(found.c[source].type, sa.DateTime):
+        raise TypeError(f"source must be a datetime column, but {table}.{source} is {found.c[source].type}")
+    if not found.primary_key:
+        raise ValueError(f"{table} needs a primary key, by which its rows are filled in portions")
+
+    # Without their types, keys go back to the database exactly as they came.
+    keys = [sa.type_coerce(key, sa.types.NullType()) for key in found.primary_key]
+    is_empty = found.c[column].is_(None)
+    first_rows = sa.select(found.c[source], *keys).where(is_empty).order_by(*keys).limit(_columns.FILLED_ROWS)
+    # MySQL sets a column with ON UPDATE CURRENT_TIMESTAMP unless the statement assigns it.
+    unchanged = {each: each for each in found.c if isinstance(each.type, sa.DateTime) and each.computed is None}
+    update = found.update().values({**unchanged, found.c[column]: sa.bindparam("new_value", type_=TimestampType)})
+    update = update.where(is_empty, *(key == sa.bindparam(f"key_{at}") for at, key in enumerate(keys)))
+
+    convert, filled, query = _columns.timestamps_of_old_rows(), 0, first_rows
+    while rows := connection.execute(query).all():
+        parameters = []
+        for moment, *key in rows:
+            aware = moment if moment is None or moment.tzinfo else moment.replace(tzinfo=timezone)
+            parameters.append({"new_value": convert(aware)} | {f"key_{at}": part for at, part in enumerate(key)})
+        connection.execute(update, parameters)
+        filled += len(rows)
+        last_key = [sa.literal(part, sa.types.NullType()) for part in rows[-1][1:]]
+        query = first_rows.where(sa.tuple_(*keys) > sa.tuple_(*last_key))
+    return filled

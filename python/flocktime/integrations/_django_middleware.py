@@ -1,0 +1,94 @@
+"""The entry for Django's ``MIDDLEWARE``. Users import it from ``flocktime.integrations.django``."""
+
+# mypy: disable-error-code="import-untyped"
+# Django has no type hints.
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from typing import TYPE_CHECKING, Any
+
+from asgiref.sync import iscoroutinefunction, markcoroutinefunction
+from django.conf import settings
+from django.core.exceptions import ImproperlyConfigured
+from django.http import HttpResponse
+from django.utils.module_loading import import_string
+
+from flocktime.integrations._carriers import FLOCK_HEADER, HEADER, clock_and_flock
+from flocktime.integrations._servers import UNAVAILABLE, accept_request
+from flocktime.integrations.headers import Received, inject
+
+if TYPE_CHECKING:
+    from flocktime import Clock, Flock
+
+_KEYS = (("HTTP_FLOCKTIME", HEADER), ("HTTP_FLOCKTIME_FLOCK", FLOCK_HEADER))
+
+
+class FlocktimeMiddleware:
+    """Merges the timestamp of each request, and adds one to the response. It works under WSGI, ASGI and the test client.
+
+    Make it the first entry of ``MIDDLEWARE``. The setting ``FLOCKTIME_CLOCK`` is the dotted path of your clock or flock, or the
+    object itself. Views find the result in ``request.META["flocktime.received"]``, a ``Received``.
+
+    A missing, malformed or refused header does not change how the request is handled. While the clock can issue no timestamps
+    (``LeaseExpired``, ``NotReady``), requests are answered with status 503 and ``Retry-After``.
+
+    Raises:
+        ImproperlyConfigured: ``FLOCKTIME_CLOCK`` is missing, or is neither a clock nor a flock.
+
+    >>> MIDDLEWARE = ["flocktime.integrations.django.FlocktimeMiddleware", "django.middleware.common.CommonMiddleware"]
+    >>> FLOCKTIME_CLOCK = "shop.clocks.clock"
+    """
+
+    sync_capable = True
+    async_capable = True
+
+    def __init__(self, get_response: Callable[[Any], Any]) -> None:
+        self._clock = _configured_clock()
+        self._get_response = get_response
+        self._is_async = iscoroutinefunction(get_response)
+        if self._is_async:
+            markcoroutinefunction(self)
+
+    def __call__(self, request: Any) -> Any:
+        if self._is_async:
+            return self._call_async(request)
+        received = self._receive(request)
+        if received is None:
+            return HttpResponse(status=503, headers=dict(UNAVAILABLE))
+        return self._with_timestamp(self._get_response(request), received)
+
+    async def _call_async(self, request: Any) -> Any:
+        received = self._receive(request)
+        if received is None:
+            return HttpResponse(status=503, headers=dict(UNAVAILABLE))
+        return self._with_timestamp(await self._get_response(request), received)
+
+    def _receive(self, request: Any) -> Received | None:
+        meta = request.META
+        # The WSGI or ASGI middleware may have merged the headers already, and a flock accepts its header only once.
+        received: Received | None = meta.get("flocktime.received")
+        if received is None:
+            received = getattr(request, "scope", {}).get("flocktime")
+        if received is None:
+            headers = [(name, meta[key]) for key, name in _KEYS if key in meta]
+            received = accept_request(self._clock, headers, meta.get("REMOTE_ADDR"))
+        meta["flocktime.received"] = received
+        return received
+
+    def _with_timestamp(self, response: Any, received: Received) -> Any:
+        inject(self._clock, response.headers, reply_to=received)
+        return response
+
+
+def _configured_clock() -> Clock | Flock:
+    setting = getattr(settings, "FLOCKTIME_CLOCK", None)
+    try:
+        clock: Any = import_string(setting) if isinstance(setting, str) else setting
+        clock_and_flock(clock)
+    except (ImportError, TypeError) as error:
+        raise ImproperlyConfigured(
+            f"the setting FLOCKTIME_CLOCK is {setting!r}. Set it to the dotted path of your Clock or Flock, "
+            f"such as 'shop.clocks.clock' ({error})"
+        ) from error
+    return clock  # type: ignore[no-any-return]

@@ -1,0 +1,211 @@
+"""The format of a batch, as ``docs/wire-format.md`` describes it: values in JSON, limits, and the checks of a received batch."""
+
+from __future__ import annotations
+
+import base64
+import json
+import math
+import reprlib
+from collections.abc import Callable, Mapping, Sequence
+from dataclasses import dataclass
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any, Final, TypedDict
+from uuid import UUID
+
+from flocktime import Timestamp
+
+FORMAT: Final = 1
+#: ``changes`` returns at most so many rows, and so many bytes of JSON unless a single row is larger. A batch thus fits into a
+#: message of a default Kafka cluster, and into a request through a default nginx.
+SENT_ROWS: Final = 500
+SENT_BYTES: Final = 900_000
+#: ``apply`` accepts more, because programs may collect rows from several batches.
+MAX_ROWS: Final = 10_000
+MAX_POSITION: Final = 2**63 - 1
+
+_MICROSECOND: Final = timedelta(microseconds=1)
+_NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
+
+
+class Batch(TypedDict):
+    """The changed rows of one table. It contains only values of JSON.
+
+    Attributes:
+        format: the version of the format, 1.
+        table: the name of the table.
+        since: the cursor that was passed to ``changes``.
+        cursor: the ``since`` of the next batch.
+        more: whether further changes are waiting.
+        rows: whole rows, by the names of their columns.
+    """
+
+    format: int
+    table: str
+    since: int
+    cursor: int
+    more: bool
+    rows: list[dict[str, Any]]
+
+
+class ReplicationError(Exception):
+    """A model, a statement or a batch would make the databases differ. The refused operation has changed nothing."""
+
+    __module__ = "flocktime.integrations.replication"
+
+
+@dataclass(frozen=True)
+class Column:
+    """A column, as far as a batch needs to know it.
+
+    Attributes:
+        kind: the Python type of its values, or of the items of an array. With ``object``, any value of JSON passes unchanged.
+        is_aware: whether a column of datetimes expects a time zone. Values without one count as UTC.
+        choices: the values of an enumeration.
+    """
+
+    name: str
+    kind: type
+    is_nullable: bool
+    is_array: bool = False
+    is_aware: bool = False
+    choices: Sequence[str] = ()
+
+
+def encode_row(table: str, columns: Sequence[Column], values: Sequence[Any]) -> tuple[dict[str, Any], int]:
+    """A row of a batch, and its size in JSON."""
+    row = {column.name: _encode(value) for column, value in zip(columns, values, strict=True)}
+
+    def refuse(value: object) -> None:
+        raise ReplicationError(
+            f"{table} has a value of the type {type(value).__name__}, which a batch cannot carry: {reprlib.repr(value)}. "
+            "Store it as text, bytes or JSON"
+        )
+
+    return row, len(json.dumps(row, default=refuse)) + len(", ")
+
+
+def _encode(value: Any) -> Any:
+    if isinstance(value, datetime):
+        return (value.astimezone(UTC) if value.tzinfo else value).isoformat()
+    if isinstance(value, float) and not math.isfinite(value):
+        return json.dumps(value)
+    if isinstance(value, Timestamp | UUID | Decimal | date | time):
+        return str(value)
+    if isinstance(value, bytes | memoryview):
+        return base64.b64encode(value).decode()
+    if isinstance(value, timedelta):
+        return value // _MICROSECOND
+    return [_encode(item) for item in value] if isinstance(value, list | tuple) else value
+
+
+def decode_rows(batch: Any, table: str, columns: Sequence[Column]) -> list[dict[str, Any]]:
+    """The rows of a received batch, with Python values. Raises ``ReplicationError`` if anything is wrong."""
+    if not isinstance(batch, Mapping):
+        raise ReplicationError(
+            f"a batch is the dict that changes() returns, not a {type(batch).__name__}. Parse its JSON first"
+        )
+    if batch.get("format") != FORMAT:
+        raise ReplicationError(
+            f"the batch has the format {reprlib.repr(batch.get('format'))}, and this version of flocktime reads {FORMAT}. "
+            "Pass a whole batch from changes(), or upgrade the receiver"
+        )
+    if batch.get("table") != table:
+        raise ReplicationError(f"the batch is for the table {reprlib.repr(batch.get('table'))}, not for {table!r}")
+    rows = batch.get("rows")
+    if not isinstance(rows, list) or not all(isinstance(row, Mapping) for row in rows):
+        raise ReplicationError(f"the rows of a batch must be a list of objects, not {reprlib.repr(rows)}")
+    if len(rows) > MAX_ROWS:
+        raise ReplicationError(
+            f"the batch has {len(rows):,} rows, and the limit is {MAX_ROWS:,}. Apply them in portions"
+        )
+    return [_decode_row(row, table, columns) for row in rows]
+
+
+def is_position(value: object) -> bool:
+    """Whether a value can be a cursor."""
+    return type(value) is int and 0 <= value <= MAX_POSITION
+
+
+def _decode_row(row: Mapping[str, Any], table: str, columns: Sequence[Column]) -> dict[str, Any]:
+    if odd := row.keys() ^ {column.name for column in columns}:
+        name = min(odd, key=str)
+        side = "the sender" if name in row else "this database"
+        raise ReplicationError(
+            f"only {side} has the column {name!r} of {table}. Migrate both, and then fetch the batch again"
+        )
+    decoded = {}
+    for column in columns:
+        try:
+            decoded[column.name] = _decode_cell(column, row[column.name])
+        except (ArithmeticError, RecursionError, TypeError, ValueError) as error:
+            shown = reprlib.repr(row[column.name])
+            raise ReplicationError(
+                f"{table}.{column.name} cannot be {shown}: {error}. Correct the row at its sender"
+            ) from error
+    return decoded
+
+
+def _decode_cell(column: Column, value: Any) -> Any:
+    if value is None and not column.is_nullable:
+        raise ValueError("the column needs a value")
+    if value is not None and column.is_array != isinstance(value, list) and column.kind is not object:
+        raise TypeError("the column is an array" if column.is_array else "the column is no array")
+    return _decode(column, value)
+
+
+def _decode(column: Column, value: Any) -> Any:
+    if value is None or column.kind not in _FORMS:
+        json.dumps(value, allow_nan=False)
+        return value
+    if isinstance(value, list):
+        return [_decode(column, item) for item in value]
+    json_types, parse = _FORMS[column.kind]
+    if type(value) not in json_types:
+        raise TypeError(f"the column contains {column.kind.__name__}, which is sent as {json_types[0].__name__}")
+    if column.choices and value not in column.choices:
+        raise ValueError(f"the choices are {reprlib.repr(column.choices)}")
+    parsed = parse(value)
+    if isinstance(parsed, datetime):
+        in_utc = parsed.astimezone(UTC) if parsed.tzinfo else parsed
+        return in_utc.replace(tzinfo=UTC if column.is_aware else None)
+    return parsed
+
+
+def _parse_int(value: int) -> int:
+    if not -(2**63) <= value < 2**64:
+        raise ValueError("no integer column has more than 64 bits")
+    return value
+
+
+def _parse_float(value: float | str) -> float:
+    if isinstance(value, str) and value not in _NOT_FINITE:
+        raise ValueError(f"the only texts for a float are {', '.join(_NOT_FINITE)}")
+    return float(value)
+
+
+def _parse_decimal(text: str) -> Decimal:
+    float(text)  # raises a readable error, unlike Decimal
+    return Decimal(text)
+
+
+def _parse_text(text: str) -> str:
+    text.encode()  # JSON can contain half of a surrogate pair, and databases cannot
+    return text
+
+
+#: For each Python type: its types in JSON, and the conversion from there.
+_FORMS: Final[dict[type, tuple[tuple[type, ...], Callable[[Any], Any]]]] = {
+    str: ((str,), _parse_text),
+    bool: ((bool,), bool),
+    int: ((int,), _parse_int),
+    float: ((float, int, str), _parse_float),
+    Decimal: ((str,), _parse_decimal),
+    bytes: ((str,), lambda text: base64.b64decode(text, validate=True)),
+    UUID: ((str,), UUID),
+    Timestamp: ((str,), Timestamp.from_str),
+    datetime: ((str,), datetime.fromisoformat),
+    date: ((str,), date.fromisoformat),
+    time: ((str,), time.fromisoformat),
+    timedelta: ((int,), lambda microseconds: microseconds * _MICROSECOND),
+}

@@ -1,0 +1,300 @@
+"""The rules of replicated rows. This module knows no ORM: each adapter implements ``Table``.
+
+Each row has a *version* and a *position*.
+
+**The version decides which write wins.** An UPDATE computes it in the database, above the row's previous version (``_columns.py``).
+``apply`` writes a whole row, and only if its version is greater. So order and repetition do not matter. A deleted row stays as
+a tombstone, so that the same comparison decides between a write and a deletion.
+
+**The position says which rows a reader still needs.** Versions cannot do that: a transaction may commit long after it has got its
+version, and a forwarded row keeps an old version. So each write clears the position, and ``changes`` numbers the committed rows
+that have none, under a lock. Positions thus appear in order. Writers wait neither for each other nor for a slow transaction.
+
+Positions follow the database's clock in microseconds, so that a restored database does not use them again. That is one clock,
+whereas the readers of a database may run on many hosts.
+
+The receiver stores its cursor in the same transaction as the rows. So a rollback, a lost batch or a restore leaves no gap.
+"""
+
+from __future__ import annotations
+
+import reprlib
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager, suppress
+from typing import Any, Final, Protocol, TypeVar
+
+from flocktime import Clock, Timestamp
+from flocktime._common.clock_methods import LAST_DAY_US
+from flocktime.integrations._carriers import clock_and_flock
+from flocktime.integrations._columns import random_node
+from flocktime.integrations.refusals import RefusalLog
+from flocktime.integrations.replication._batch import (
+    FORMAT,
+    MAX_POSITION,
+    SENT_BYTES,
+    SENT_ROWS,
+    Batch,
+    Column,
+    ReplicationError,
+    decode_rows,
+    encode_row,
+    is_position,
+)
+
+T = TypeVar("T")
+
+VERSION: Final = "sync_version"
+POSITION: Final = "sync_position"
+MAX_SOURCE: Final = 100
+#: The name under which a table's own latest position is stored, beside the cursors of its sources.
+_OWN: Final = ""
+#: ``changes`` reads so many rows before it knows how large they are.
+_FIRST_PAGE_ROWS: Final = 10
+#: The database ends a reader that hangs for so long while it has locked rows, seconds.
+HANGING_S = 10
+
+_NOW_US: Final = {
+    "postgresql": "SELECT CAST(extract(epoch FROM clock_timestamp()) * 1000000 AS bigint)",
+    "mysql": "SELECT timestampdiff(MICROSECOND, '1970-01-01', utc_timestamp(6))",
+    "sqlite": "SELECT CAST((julianday('now') - 2440587.5) * 86400000000 AS integer)",
+}
+
+_warnings = RefusalLog()
+
+
+class Table(Protocol):
+    """A replicated table in one database, with the table of its cursors."""
+
+    name: str
+    #: ``"postgresql"``, ``"mysql"`` or ``"sqlite"``.
+    vendor: str
+    #: The columns that are sent, and the names of those in the primary key.
+    columns: Sequence[Column]
+    keys: Sequence[str]
+
+    def own_transaction(self) -> AbstractContextManager[object]:
+        """A new transaction at READ COMMITTED. With autocommit, ``changes`` would miss rows. Above, readers abort each other."""
+
+    def run(self, sql: str) -> Any:
+        """Run a statement, and return the first value of its result, if it has one."""
+
+    def stored_position(self, source: str) -> int:
+        """The position that is stored under this name, or 0."""
+
+    def lock_position(self, source: str) -> None:
+        """Create or lock the row of this name."""
+
+    def move_position(self, source: str, old: int, new: int) -> None:
+        """Replace the position under this name if it is ``old``."""
+
+    def has_waiting(self) -> bool:
+        """Whether a row has no position."""
+
+    def lock_waiting(self, limit: int) -> Sequence[Any]:
+        """Lock rows without a position, and return their keys in order. Rows that writers have locked are skipped."""
+
+    def number(self, keys: Sequence[Any], first: int, first_version: Timestamp) -> None:
+        """Give these rows consecutive positions, and a version if they have none. No other column changes."""
+
+    def read(self, after: int, until: int, limit: int) -> Sequence[Sequence[Any]]:
+        """Rows in the order of their positions. Each has the values of ``columns``, and then its position."""
+
+    def write_newer(self, rows: Sequence[dict[str, Any]]) -> None:
+        """Insert the rows, or replace those with a smaller version. They get no position, so that they are forwarded."""
+
+    def check_can_receive(self) -> None:
+        """Call ``check_receiver``."""
+
+
+# Sending.
+
+
+def changes(table: Table, since: int) -> Batch:
+    """The rows that have changed after a cursor."""
+    if type(since) is not int:
+        raise TypeError(
+            f"since must be the int that cursor() returns, not {reprlib.repr(since)}. Convert it with int()"
+        )
+    if not is_position(since):
+        raise ValueError(f"since must be from 0 to {MAX_POSITION}, not {since}. Pass what cursor() returns")
+    # A transaction of its own, because SQLite does not wait for its lock if a transaction has read before it writes.
+    with table.own_transaction():
+        has_waiting = table.has_waiting()
+    with table.own_transaction():
+        if not has_waiting:
+            latest = table.stored_position(_OWN)
+            return _read_batch(table, since, _start(since, latest), latest)
+        with _ended_if_hanging(table):
+            table.lock_position(_OWN)
+            before = table.stored_position(_OWN)
+            keys = table.lock_waiting(SENT_ROWS)
+            latest = _number(table, keys, before)
+            # Before the commit, because a row that is written all the time would lose its position again first.
+            batch = _read_batch(table, since, _start(since, before), latest)
+    batch["more"] = batch["more"] or len(keys) == SENT_ROWS
+    return batch
+
+
+def _start(since: int, latest: int) -> int:
+    """A cursor beyond the latest position is from before a restore. Its reader gets all rows again."""
+    return 0 if since > latest else since
+
+
+def _number(table: Table, keys: Sequence[Any], latest: int) -> int:
+    """Give positions to locked rows, and return the new latest position."""
+    if not keys:
+        return latest
+    first = max(latest + 1, int(table.run(_NOW_US[table.vendor])))
+    # A row from before the migration loses against every write. The random node id decides between two such rows.
+    table.number(keys, first, Timestamp(0, node=int.from_bytes(random_node())))
+    last = first + len(keys) - 1
+    table.move_position(_OWN, latest, last)
+    return last
+
+
+def _read_batch(table: Table, since: int, after: int, latest: int) -> Batch:
+    batch: Batch = {"format": FORMAT, "table": table.name, "since": since, "cursor": after, "more": True, "rows": []}
+    rows, free_bytes, largest_bytes, limit = batch["rows"], SENT_BYTES, 0, _FIRST_PAGE_ROWS
+    while True:
+        page = table.read(batch["cursor"], latest, limit)
+        for *values, position in page:
+            row, size = encode_row(table.name, table.columns, values)
+            if rows and size > free_bytes:
+                return batch
+            rows.append(row)
+            batch["cursor"], free_bytes, largest_bytes = position, free_bytes - size, max(largest_bytes, size)
+        if len(page) < limit or batch["cursor"] == latest:
+            batch["cursor"], batch["more"] = latest, False
+            return batch
+        limit = min(SENT_ROWS - len(rows), free_bytes // largest_bytes)
+        if limit <= 0:
+            return batch
+
+
+@contextmanager
+def _ended_if_hanging(table: Table) -> Iterator[None]:
+    """Let the database end this transaction if its process hangs. Writers of the locked rows would wait for ever."""
+    if table.vendor == "postgresql":
+        table.run(f"SET LOCAL idle_in_transaction_session_timeout = '{HANGING_S}s'")
+    if table.vendor != "mysql":
+        yield
+        return
+    restore = f"SET SESSION wait_timeout = {table.run('SELECT @@session.wait_timeout')}"
+    table.run(f"SET SESSION wait_timeout = {HANGING_S}")
+    try:
+        yield
+    except Exception:
+        with suppress(Exception):  # the connection may be gone, and the first error says why
+            table.run(restore)
+        raise
+    table.run(restore)
+
+
+# Receiving.
+
+
+def cursor(table: Table, source: str) -> int:
+    """How far the changes of a source have been applied."""
+    return table.stored_position(_checked_source(source))
+
+
+def apply(table: Table, clock: Clock, batch: Batch, source: str | None) -> None:
+    """Write the newer rows of a batch, and move the cursor of its source. All checks come before the first change."""
+    table.check_can_receive()
+    rows = _newest_of_each_key(table, decode_rows(batch, table.name, table.columns))
+    if source is not None:
+        _checked_source(source)
+        for name in ("since", "cursor"):
+            if not is_position(position := batch.get(name)):
+                raise ReplicationError(
+                    f"{name} of the batch is {reprlib.repr(position)}, and must be an int from 0 to {MAX_POSITION}. "
+                    "Omit source for a batch that has no cursor"
+                )
+    _merge_versions(clock, table.name, [row[VERSION] for row in rows])
+    if rows:
+        table.write_newer(rows)
+    if source is not None and batch["cursor"] != batch["since"]:
+        table.lock_position(source)
+        table.move_position(
+            source, batch["since"], batch["cursor"]
+        )  # at another position, a batch in between is missing
+
+
+def _checked_source(source: str) -> str:
+    if not isinstance(source, str):
+        raise TypeError(f"source must be the name of the sending database, not {reprlib.repr(source)}")
+    # MySQL ignores spaces at the end, so " " would be the table's own position.
+    if not 0 < len(source) <= MAX_SOURCE or source != source.strip() or not source.isprintable():
+        raise ValueError(
+            f"source must have 1 to {MAX_SOURCE} printable characters, without spaces at its ends, not {reprlib.repr(source)}"
+        )
+    return source
+
+
+def _newest_of_each_key(table: Table, rows: Iterable[dict[str, Any]]) -> list[dict[str, Any]]:
+    """The result is in the order of the keys, so that all callers lock rows in the same order."""
+    newest: dict[tuple[str, ...], dict[str, Any]] = {}
+    for row in rows:
+        version = row[VERSION]
+        if version is None or version.physical_us > Timestamp.MAX.physical_us - LAST_DAY_US:
+            raise ReplicationError(
+                f"a row of {table.name} has the version {version}, which no write could follow. Correct the row at its sender"
+            )
+        key = tuple(str(row[name]) for name in table.keys)
+        if key not in newest or newest[key][VERSION] < version:
+            newest[key] = row
+    return [newest[key] for key in sorted(newest)]
+
+
+def _merge_versions(clock: Clock, table: str, versions: list[Timestamp]) -> None:
+    """Merge the greatest version that the clock accepts. To refuse a row from the future would stop all other rows too."""
+    versions.sort(reverse=True)
+    for version in versions:
+        if clock.now_after(version).node == clock.node:
+            return
+        _warnings.refused(
+            table,
+            lambda: (
+                f"a received row of {table} has the version {versions[0]}, which is beyond this clock's drift limit or epoch. "
+                "The row was applied, and wins against concurrent writes. Check the clocks of its writer and of this host."
+            ),
+        )
+
+
+# Models.
+
+
+def clock_of(model: Any) -> Clock:
+    """The ``sync_clock`` of a model."""
+    try:
+        return clock_and_flock(getattr(model, "sync_clock", None))[0]  # type: ignore[arg-type]
+    except TypeError:
+        raise ReplicationError(f"{model.__name__} needs the class attribute sync_clock, a Clock or a Flock") from None
+
+
+def check_receiver(table: str, *, has_generated_key: bool, unique: Sequence[str], has_cycle: bool) -> None:
+    """Refuse a table in which valid rows of another database could collide, or wait for each other."""
+    if has_generated_key:
+        why = "its key is auto-incremented, so two databases give one key to different rows. Use a UUID or a timestamp"
+    elif unique:
+        why = (
+            f"two databases can give the unique {unique[0]} to different rows. Make it the key, or drop the constraint"
+        )
+    elif has_cycle:
+        why = (
+            "a foreign key leads back to it, and a row can arrive before the row that it refers to. Drop the constraint"
+        )
+    else:
+        return
+    raise ReplicationError(f"{table} cannot receive rows: {why}")
+
+
+def refers_to_itself(table: T, parents: Callable[[T], Iterable[T]]) -> bool:
+    """Whether foreign keys lead from a table back to it."""
+    seen: set[T] = set()
+    waiting = list(parents(table))
+    while waiting:
+        if (each := waiting.pop()) not in seen:
+            seen.add(each)
+            waiting += parents(each)
+    return table in seen

@@ -1,0 +1,180 @@
+"""``SessionTable``: the statements that the rules need, in SQLAlchemy."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import contextmanager, suppress
+from dataclasses import replace
+from datetime import timedelta
+from functools import lru_cache
+from typing import Any, Final
+from uuid import UUID
+
+import sqlalchemy as sa
+from sqlalchemy.dialects import mysql, postgresql, sqlite
+from sqlalchemy.orm import Session
+
+from flocktime import Timestamp
+from flocktime.integrations._columns import vendor_of
+from flocktime.integrations.replication import _rules
+from flocktime.integrations.replication._batch import Column, ReplicationError
+from flocktime.integrations.replication._rules import POSITION, VERSION
+from flocktime.integrations.sqlalchemy import TimestampType
+
+#: The key in ``Table.info`` under which a replicated table has the table of its cursors.
+SYNC_TABLE: Final = "flocktime"
+#: A custom type with one of these as its ``python_type`` is sent as such, because each database stores them differently.
+_PLAIN_DECORATED: Final = (Timestamp, UUID, timedelta)
+
+
+class SessionTable:
+    """A replicated table in the database of a session. ``_rules.Table`` describes the methods."""
+
+    def __init__(self, session: Session, mapper: Any) -> None:
+        self._session, self._mapper = session, mapper
+        self._bind = session.get_bind(mapper)
+        self._sync: sa.Table = mapper.local_table.info[SYNC_TABLE]
+        self._table, self.columns = _as_stored(mapper, self._bind.dialect)
+        self._key_columns = list(self._table.primary_key)
+        self._position = self._table.c[POSITION]
+        self.name = str(self._table.name)
+        self.vendor = vendor_of(self._bind.dialect.name)
+        self.keys: Sequence[str] = [column.name for column in self._key_columns]
+
+    def _execute(self, statement: Any, parameters: Any = None) -> sa.CursorResult[Any]:
+        # On the connection, because the session refuses statements that set versions.
+        return self._session.connection({"mapper": self._mapper}).execute(statement, parameters)
+
+    @contextmanager
+    def own_transaction(self) -> Iterator[None]:
+        is_joined = isinstance(self._bind, sa.Connection) and self._bind.in_transaction()
+        is_in_test = is_joined and self._session.join_transaction_mode == "create_savepoint"
+        if self._session.in_transaction() or (is_joined and not is_in_test):
+            raise ReplicationError("changes() commits, so it needs a session without a transaction. Commit first")
+        with self._session.begin():
+            if not is_in_test:
+                level = "SERIALIZABLE" if self.vendor == "sqlite" else "READ COMMITTED"
+                self._session.connection({"mapper": self._mapper}, {"isolation_level": level})
+            yield
+
+    def run(self, sql: str) -> Any:
+        result = self._execute(sa.text(sql))
+        return result.scalar() if result.returns_rows else None
+
+    def stored_position(self, source: str) -> int:
+        return self._execute(sa.select(self._sync.c.position).where(self._sync.c.source == source)).scalar() or 0
+
+    def lock_position(self, source: str) -> None:
+        self._execute(self._upsert(self._sync, ["position"], lambda _: sa.false()), {"source": source, "position": 0})
+
+    def move_position(self, source: str, old: int, new: int) -> None:
+        stored = self._sync.c
+        self._execute(self._sync.update().where(stored.source == source, stored.position == old).values(position=new))
+
+    def has_waiting(self) -> bool:
+        return self._execute(self._waiting().limit(1)).first() is not None
+
+    def lock_waiting(self, limit: int) -> Sequence[Any]:
+        return self._execute(self._waiting().limit(limit).with_for_update(skip_locked=True, key_share=True)).all()
+
+    def _waiting(self) -> Any:
+        return sa.select(*self._raw_keys()).where(self._position.is_(None)).order_by(self._position, *self._key_columns)
+
+    def _raw_keys(self) -> list[Any]:
+        """Keys go back to SQLite as they came, because another program may have written them in another notation."""
+        if self.vendor == "sqlite":
+            return [sa.type_coerce(column, sa.types.NullType()) for column in self._key_columns]
+        return [*self._key_columns]
+
+    def number(self, keys: Sequence[Any], first: int, first_version: Timestamp) -> None:
+        columns, version = self._raw_keys(), self._table.c[VERSION]
+        matches = [
+            sa.and_(*(column == sa.literal(part, column.type) for column, part in zip(columns, key, strict=True)))
+            for key in keys
+        ]
+        offset = sa.case(*((match, sa.literal_column(str(at))) for at, match in enumerate(matches)))
+        # MySQL sets a column with ON UPDATE CURRENT_TIMESTAMP unless the statement assigns it.
+        values: dict[Any, Any] = {each: each for each in self._table.c if isinstance(each.type, sa.DateTime)}
+        values[self._position] = sa.literal(first, sa.BigInteger) + offset
+        values[version] = sa.func.coalesce(version, sa.literal(first_version, TimestampType))
+        self._execute(self._table.update().where(sa.or_(*matches)).values(values))
+
+    def read(self, after: int, until: int, limit: int) -> Sequence[Sequence[Any]]:
+        query = sa.select(self._table).where(self._position > after, self._position <= until)
+        return self._execute(query.order_by(self._position).limit(limit)).all()
+
+    def write_newer(self, rows: Sequence[dict[str, Any]]) -> None:
+        self._session.flush()
+        version = self._table.c[VERSION]
+        # The version comes last, because MySQL assigns from left to right, and each assignment compares the versions.
+        names = [column.name for column in self._table.c if not column.primary_key and column is not version]
+        upsert = self._upsert(self._table, [*names, VERSION], lambda new: version.is_(None) | (version < new[VERSION]))
+        self._execute(upsert, [{**row, POSITION: None} for row in rows])
+
+    def _upsert(self, table: sa.Table, names: Sequence[str], condition: Callable[[Any], Any]) -> Any:
+        """Insert a row, or set these columns of the existing row if the condition holds for the new values."""
+        if self.vendor == "mysql":
+            insert = mysql.insert(table)
+            new = insert.inserted
+            values = [(name, sa.case((condition(new), new[name]), else_=table.c[name])) for name in names]
+            return insert.on_duplicate_key_update(values)
+        upsert = postgresql.insert(table) if self.vendor == "postgresql" else sqlite.insert(table)
+        return upsert.on_conflict_do_update(
+            index_elements=list(table.primary_key),
+            set_={name: upsert.excluded[name] for name in names},
+            where=condition(upsert.excluded),
+        )
+
+    def check_can_receive(self) -> None:
+        table = self._mapper.local_table
+        unique = [each for each in table.constraints if isinstance(each, sa.UniqueConstraint)]
+        unique += [index for index in table.indexes if index.unique]
+        colliding = [each for each in unique if not set(table.primary_key) <= set(each.columns)]
+        _rules.check_receiver(
+            self.name,
+            has_generated_key=table.autoincrement_column is not None,
+            unique=[", ".join(each.columns.keys()) or each.name for each in colliding],
+            has_cycle=_rules.refers_to_itself(table, lambda each: [key.column.table for key in each.foreign_keys]),
+        )
+
+
+@lru_cache(maxsize=1000)
+def _as_stored(mapper: Any, dialect: sa.Dialect) -> tuple[sa.Table, Sequence[Column]]:
+    """The table without defaults, generated columns and custom conversions, and the columns of a batch. The position is last."""
+    table, columns, stored = mapper.local_table, [], []
+    for column in table.c:
+        if column.name != POSITION and column.computed is None:
+            kind = _stored_type(column.type, column.nullable, dialect)
+            stored.append(sa.Column(column.name, kind, autoincrement=False))
+            columns.append(_described(Column(str(column.name), object, column.nullable), kind))
+    copy = sa.Table(table.name, sa.MetaData(), *stored, sa.Column(POSITION, sa.BigInteger), schema=table.schema)
+    copy.append_constraint(sa.PrimaryKeyConstraint(*(column.name for column in mapper.primary_key)))
+    return copy, columns
+
+
+def _stored_type(kind: Any, is_nullable: bool, dialect: sa.Dialect) -> Any:
+    """A type that reads and writes what the database stores. So an encrypted column, for example, stays encrypted."""
+    if isinstance(kind, sa.TypeDecorator) and _python_type(kind) not in _PLAIN_DECORATED:
+        return _stored_type(kind.load_dialect_impl(dialect), is_nullable, dialect)
+    if isinstance(kind, sa.Enum):
+        return sa.Enum(*kind.enums, name=kind.name, schema=kind.schema, native_enum=kind.native_enum)
+    if isinstance(kind, sa.JSON):
+        return type(kind)(none_as_null=is_nullable)
+    if isinstance(kind, sa.ARRAY):
+        return sa.ARRAY(_stored_type(kind.item_type, True, dialect), dimensions=kind.dimensions)
+    return kind
+
+
+def _described(column: Column, kind: Any) -> Column:
+    if isinstance(kind, sa.ARRAY):
+        return replace(_described(column, kind.item_type), is_array=True)
+    if isinstance(kind, sa.JSON):
+        return replace(column, is_nullable=True)  # null is a value of JSON
+    is_aware = getattr(kind, "timezone", False)
+    return replace(column, kind=_python_type(kind), is_aware=is_aware, choices=getattr(kind, "enums", ()))
+
+
+def _python_type(kind: Any) -> type:
+    with suppress(NotImplementedError):
+        return kind.python_type  # type: ignore[no-any-return]
+    return object

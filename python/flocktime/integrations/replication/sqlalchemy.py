@@ -1,0 +1,228 @@
+"""Replicated rows of which the last write wins, for SQLAlchemy.
+
+>>> from uuid import UUID, uuid4
+>>> from sqlalchemy.orm import DeclarativeBase
+>>> class Base(DeclarativeBase): ...
+>>> class Note(Replicated, Base):
+...     __tablename__, sync_clock = "notes", Clock()
+...     id = sa.Column(sa.Uuid, primary_key=True, default=uuid4)
+...     stars = sa.Column(sa.Integer)
+>>> eu, us = Session(sa.create_engine("sqlite://")), Session(sa.create_engine("sqlite://"))
+>>> for session in (eu, us):
+...     Base.metadata.create_all(session.bind)
+>>> eu.add(Note(stars=5))
+>>> eu.commit()
+>>> apply(us, Note, changes(eu, Note, since=cursor(us, Note, "eu")), source="eu")
+>>> us.commit()
+>>> us.query(Note).one().stars
+5
+
+With asyncio, pass the functions to ``run_sync``: ``await session.run_sync(changes, Note, since)``.
+"""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Any, ClassVar
+
+import sqlalchemy as sa
+from sqlalchemy.orm import Mapped, Session, declared_attr, mapped_column, scoped_session
+from sqlalchemy.orm.attributes import set_committed_value
+
+from flocktime import Clock, Timestamp
+from flocktime.integrations.replication import Batch, ReplicationError, _rules
+from flocktime.integrations.replication._rules import POSITION, VERSION, clock_of
+from flocktime.integrations.replication._sqlalchemy_table import SYNC_TABLE, SessionTable
+from flocktime.integrations.sqlalchemy import NowAfter, TimestampType
+
+if TYPE_CHECKING:
+    from flocktime import Flock
+
+__all__ = ["Replicated", "apply", "changes", "cursor"]
+
+_USE_TOMBSTONE = "other databases would keep a removed row of {}. Set deleted = True instead"
+_KEEP_KEY = "the key of a row of {} cannot change. Add a new row, and set deleted = True in the old row"
+
+
+class Replicated:
+    """A mixin for models. Each INSERT and UPDATE that SQLAlchemy builds gives the row a greater version, and marks it as changed.
+
+    It adds the columns ``deleted``, ``sync_version`` and ``sync_position``, an index, and the table ``<name>_sync`` for cursors.
+    To delete a row, set ``deleted``. Your queries must filter such rows.
+
+    Attributes:
+        sync_clock: set this class attribute to the clock of this process, or to its flock.
+        deleted: whether the row is a tombstone.
+        sync_version: the timestamp of the row's latest write. ``None`` in a row from before the migration, until it is sent.
+        sync_position: the row's place in the feed of changes. ``None`` until ``changes`` has seen the row's latest write.
+
+    Raises:
+        ReplicationError: a mapping or a statement would make databases differ, such as ``Session.delete`` or a changed key.
+    """
+
+    if TYPE_CHECKING:
+        sync_clock: ClassVar[Clock | Flock]
+        deleted: Mapped[bool]
+        sync_version: Mapped[Timestamp | None]
+        sync_position: Mapped[int | None]
+    else:
+        # With annotations, SQLAlchemy would refuse the mixin for models that are dataclasses.
+        deleted = mapped_column(sa.Boolean, nullable=False, insert_default=False, server_default=sa.false())
+        sync_position = mapped_column(sa.BigInteger, nullable=True, onupdate=sa.null())
+
+        @declared_attr
+        def sync_version(cls):  # noqa: N805
+            version = _NextVersion(cls)
+            return mapped_column(TimestampType, nullable=True, insert_default=version._now, onupdate=version)
+
+
+def changes(session: Session, model: type[Replicated], since: int = 0) -> Batch:
+    """Return the rows that have changed after a cursor: at most 500, and 900 kB unless a single row is larger.
+
+    It numbers the changed rows in a transaction of its own, so it needs the primary database.
+
+    Args:
+        session: a session of the sending database, without an open transaction.
+        since: the receiver's ``cursor``, or the ``"cursor"`` of the previous batch. With 0, all rows are returned.
+
+    Raises:
+        ReplicationError: the session is in a transaction, or a value has no form in JSON.
+        TypeError, ValueError: an argument has an invalid type or value.
+    """
+    return _rules.changes(_table(session, model), since)
+
+
+def cursor(session: Session, model: type[Replicated], source: str) -> int:
+    """Return how far this database has applied the changes of a source: the ``since`` of the next batch. At first it is 0.
+
+    Args:
+        session: a session of the receiving database.
+        source: your name for the sending database, 1 to 100 characters. Never reuse it for another database.
+
+    Raises:
+        TypeError, ValueError: an argument has an invalid type or value.
+    """
+    return _rules.cursor(_table(session, model), source)
+
+
+def apply(session: Session, model: type[Replicated], batch: Batch, source: str | None = None) -> None:
+    """Write those rows of a batch that are newer than the table's. Batches may come in any order, and more than once.
+
+    The caller commits, or rolls back after an error of the database.
+
+    Args:
+        session: a session of the receiving database.
+        source: the name under which the batch's cursor is stored, in the same transaction. ``None``: no cursor is stored.
+
+    Raises:
+        ReplicationError: the batch is malformed or has other columns, or the table cannot receive rows. Nothing has changed.
+        IntegrityError: a row refers to one that has not arrived. Apply the parent table first, and try again.
+        TypeError, ValueError: an argument has an invalid type or value.
+    """
+    _rules.apply(_table(session, model), clock_of(model), batch, source)
+
+
+def _table(session: Any, model: Any) -> SessionTable:
+    if isinstance(session, scoped_session):
+        session = session()
+    if not isinstance(session, Session):
+        remedy = ". Call await session.run_sync(function, model, ...)" if hasattr(session, "run_sync") else ""
+        raise TypeError(f"session must be a Session, not {type(session).__name__}{remedy}")
+    if not (isinstance(model, type) and issubclass(model, Replicated)):
+        raise TypeError(f"model must be a class that derives from Replicated, not {model!r}")
+    return SessionTable(session, sa.inspect(model))
+
+
+class _NextVersion(NowAfter):
+    """It looks the clock up for each write, so that tests can replace ``sync_clock``."""
+
+    inherit_cache = False
+
+    def __init__(self, model: Any) -> None:
+        super().__init__(clock_of(model))
+        self._model = model
+
+    def _now(self) -> Timestamp:
+        return clock_of(self._model)._now_on_the_side()
+
+
+# Mappings.
+
+
+@sa.event.listens_for(Replicated, "after_mapper_constructed", propagate=True)
+def _add_index_and_cursors(mapper: Any, model: Any) -> None:
+    table = mapper.local_table
+    if mapper.inherits is not None and not mapper.single:
+        raise ReplicationError(f"{model.__name__} has its columns in several tables. Use single-table inheritance")
+    if SYNC_TABLE in table.info:
+        return
+    sa.Index(sa.schema.conv(f"ix_{table.name}_sync"), table.c[POSITION], *mapper.primary_key)
+    table.info[SYNC_TABLE] = sa.Table(
+        f"{table.name}_sync",
+        table.metadata,
+        sa.Column("source", sa.String(_rules.MAX_SOURCE), primary_key=True),
+        sa.Column("position", sa.BigInteger, nullable=False),
+        schema=table.schema,
+    )
+
+
+@sa.event.listens_for(Replicated, "mapper_configured", propagate=True)
+def _refuse_unseen_changes(mapper: Any, model: Any) -> None:
+    for key in mapper.local_table.foreign_key_constraints:
+        actions = {(action or "").upper() for action in (key.ondelete, key.onupdate)} - {"", "RESTRICT", "NO ACTION"}
+        if actions and SYNC_TABLE not in key.referred_table.info:
+            raise ReplicationError(
+                f"{min(actions)} on {key.table}.{key.column_keys[0]} changes rows in one database only. Use RESTRICT"
+            )
+    for relationship in mapper.relationships:
+        if relationship.secondary is not None and not relationship.viewonly:
+            raise ReplicationError(
+                f"{model.__name__}.{relationship.key} changes its secondary table in one database only. "
+                "Map that table as a replicated model, and set viewonly=True"
+            )
+
+
+# Writes.
+
+
+@sa.event.listens_for(Replicated, "before_insert", propagate=True)
+def _forget_copied_values(_mapper: Any, _connection: Any, row: Any) -> None:
+    row.sync_version, row.sync_position = clock_of(type(row))._now_on_the_side(), None
+
+
+@sa.event.listens_for(Replicated, "before_update", propagate=True)
+def _check_update(mapper: Any, _connection: Any, row: Any) -> None:
+    attributes = sa.inspect(row).attrs
+    if any(attributes[mapper.get_property_by_column(key).key].history.deleted for key in mapper.primary_key):
+        raise ReplicationError(_KEEP_KEY.format(mapper.local_table))
+    for name in (VERSION, POSITION):  # Session.merge copies old values, which would replace onupdate
+        if (history := attributes[name].history).added:
+            set_committed_value(row, name, history.deleted[0] if history.deleted else None)
+
+
+@sa.event.listens_for(Replicated, "before_delete", propagate=True)
+def _refuse_delete(mapper: Any, _connection: Any, _row: Any) -> None:
+    raise ReplicationError(_USE_TOMBSTONE.format(mapper.local_table))
+
+
+@sa.event.listens_for(Session, "do_orm_execute")
+def _check_statement(state: Any) -> None:
+    statement = state.statement
+    if not statement.is_dml or SYNC_TABLE not in getattr(table := getattr(statement, "table", None), "info", ()):
+        return
+    assert table is not None
+    if state.is_delete:
+        raise ReplicationError(_USE_TOMBSTONE.format(table))
+    # SQLAlchemy has no public way to read these parts of a statement.
+    on_conflict = getattr(statement, "_post_values_clause", None)
+    if on_conflict is not None and "Nothing" not in type(on_conflict).__name__:
+        raise ReplicationError(f"an upsert would not raise the versions in {table}. Use Session.merge or update()")
+    assigned = {getattr(column, "key", column) for column in getattr(statement, "_values", None) or ()}
+    if state.is_update and assigned & set(table.primary_key.columns.keys()):
+        raise ReplicationError(_KEEP_KEY.format(table))
+    parameters = state.parameters or {}
+    assigned.update(*([parameters] if isinstance(parameters, dict) else parameters))
+    assigned.update(getattr(statement, "_select_names", None) or ())
+    if own := assigned & {VERSION, POSITION}:
+        raise ReplicationError(
+            f"the statement sets {table}.{min(own)}, so other databases could miss it. Omit that column"
+        )

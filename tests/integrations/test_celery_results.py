@@ -1,0 +1,66 @@
+"""Results of Celery tasks carry timestamps: to the caller that fetches them, and to the callback of a chord."""
+
+from __future__ import annotations
+
+import shutil
+import subprocess
+import sys
+import tempfile
+from contextlib import ExitStack
+
+import pytest
+
+from tests.celery_on_files import TIMEOUT_S
+from tests.support import ROOT, environment
+
+pytestmark = pytest.mark.processes
+
+
+@pytest.fixture
+def start():
+    """A function that starts a process, which is killed after the test."""
+    with ExitStack() as stack:
+
+        def start_process(*command):
+            process = subprocess.Popen(command, cwd=ROOT, env=environment(), stdout=subprocess.PIPE, text=True)
+            stack.enter_context(process)
+            stack.callback(process.kill)
+            return process
+
+        yield start_process
+
+
+@pytest.fixture
+def redis(start):
+    """The URL of a Redis server."""
+    if not shutil.which("redis-server"):
+        pytest.skip("Redis is not installed")
+    with tempfile.TemporaryDirectory(dir="/tmp") as folder:  # short enough for the address of a socket
+        server = start("redis-server", "--port", "0", "--unixsocket", f"{folder}/redis", "--save", "")
+        assert any("ready to accept connections" in line.lower() for line in server.stdout)
+        yield f"redis+socket://{folder}/redis"
+
+
+@pytest.mark.parametrize("backend", ["redis", "rpc", "sql"])
+def test_what_waits_comes_after_the_tasks(backend, redis, start, tmp_path) -> None:
+    """In the chord, the worker that is ahead ends first. So the other worker sends the callback, and has heard nothing else of it."""
+    url = {"redis": redis, "rpc": "rpc://", "sql": f"db+sqlite:///{tmp_path}/results.db"}[backend]
+
+    def run(role):
+        return start(sys.executable, "-P", "-m", "tests.integrations.celery_report", role, redis, url)
+
+    def check(caller):
+        *waited_for, last = caller.communicate(timeout=TIMEOUT_S)[0].split()
+        assert max(waited_for) < last
+
+    if backend == "sql":  # two processes would create the tables at once
+        setup = f"from celery import Celery; Celery(backend={url!r}).AsyncResult('none').state"
+        assert start(sys.executable, "-c", setup).wait(TIMEOUT_S) == 0
+    run("ahead")
+    check(run("get"))
+    check(run("group"))
+    if backend != "rpc":  # it has no chords
+        caller = run("chord")
+        assert caller.stdout.readline()
+        run("right")
+        check(caller)

@@ -1,0 +1,1 @@
+"""Timestamps through SQLAlchemy and Django on all four database engines: ordered columns, and replicated rows."""

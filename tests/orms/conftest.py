@@ -1,0 +1,76 @@
+"""Fresh databases on each engine, and sites over them with each ORM."""
+
+from __future__ import annotations
+
+import warnings
+from contextlib import ExitStack
+from itertools import count
+from uuid import uuid4
+
+import pytest
+import sqlalchemy as sa
+
+from flocktime.integrations.refusals import RefusalLog
+from flocktime.integrations.replication import _rules
+from tests.orms.sites import SITES
+
+ENGINES = ["sqlite", "postgresql", "mariadb", "mysql"]
+
+
+@pytest.fixture(autouse=True)
+def _strict(monkeypatch):
+    """SQLAlchemy's warnings are errors, and earlier tests do not use up the warnings of this one."""
+    monkeypatch.setattr(_rules, "_warnings", RefusalLog())
+    with warnings.catch_warnings():
+        warnings.simplefilter("error", sa.exc.SAWarning)
+        yield
+
+
+@pytest.fixture(params=ENGINES)
+def engine_name(request):
+    return request.param
+
+
+@pytest.fixture
+def new_database(request, tmp_path):
+    """A function that creates an empty database on an engine, and returns its URL."""
+    numbers = count()
+
+    def create(engine_name):
+        if engine_name == "sqlite":
+            return sa.make_url(f"sqlite:///{tmp_path}/{next(numbers)}.db")
+        if engine_name == "postgresql":
+            server = f"postgresql+psycopg://postgres@/postgres?host={request.getfixturevalue('postgres')}"
+        else:
+            server = f"{engine_name}+pymysql://root@/mysql?unix_socket={request.getfixturevalue(engine_name)}"
+        name = f"test_{uuid4().hex}"
+        with sa.create_engine(server, isolation_level="AUTOCOMMIT", poolclass=sa.NullPool).connect() as connection:
+            connection.exec_driver_sql(f"CREATE DATABASE {name}")
+        return sa.make_url(server).set(database=name)
+
+    return create
+
+
+@pytest.fixture
+def open_site(new_database):
+    """A function that opens a site over a new database: ``open_site("django", "mysql")``."""
+    with ExitStack() as stack:
+
+        def open_new(orm, engine_name, **options):
+            site = SITES[orm](new_database(engine_name), **options)
+            stack.callback(site.close)
+            site.create_tables()
+            return site
+
+        yield open_new
+
+
+@pytest.fixture(params=SITES)
+def orm(request):
+    return request.param
+
+
+@pytest.fixture
+def new_site(open_site, orm, engine_name):
+    """The same for each ORM on each engine."""
+    return lambda **options: open_site(orm, engine_name, **options)

@@ -1,0 +1,57 @@
+"""The replicated models of the tests in Django. ``tables.py`` has the same tables in SQLAlchemy."""
+
+from __future__ import annotations
+
+from uuid import uuid4
+
+from django.db import models
+
+from flocktime import Clock
+from flocktime.integrations.django import TimestampField
+from flocktime.integrations.replication.django import ReplicatedModel
+
+
+class Clocked(ReplicatedModel):
+    sync_clock = Clock()
+
+    class Meta:
+        abstract = True
+
+
+class Note(Clocked):
+    id = models.CharField(primary_key=True, max_length=40)
+    text = models.TextField()
+    touched = models.DateTimeField(auto_now=True)
+
+    class Meta:
+        db_table = "notes"
+
+
+class Comment(Clocked):
+    pk = models.CompositePrimaryKey("note_id", "number")
+    note = models.ForeignKey(Note, models.CASCADE)
+    number = models.IntegerField()
+
+    class Meta:
+        db_table = "comments"
+
+
+class Sample(Clocked):
+    id = models.UUIDField(primary_key=True, default=uuid4)
+    whole = models.BigIntegerField(null=True, db_column="order")
+    real = models.FloatField(null=True)
+    money = models.DecimalField(max_digits=12, decimal_places=3, null=True)
+    flag = models.BooleanField(null=True)
+    words = models.CharField(max_length=40, null=True)
+    colour = models.CharField(max_length=5, null=True)
+    data = models.BinaryField(null=True)
+    moment = models.DateTimeField(null=True)
+    day = models.DateField(null=True)
+    hour = models.TimeField(null=True)
+    span = models.DurationField(null=True)
+    tree = models.JSONField(null=True)
+    at = TimestampField(null=True)
+    double = models.GeneratedField(expression=models.F("money") * 2, output_field=models.FloatField(), db_persist=True)
+
+    class Meta:
+        db_table = "samples"

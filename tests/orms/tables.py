@@ -1,0 +1,69 @@
+"""The replicated models of the tests in SQLAlchemy. ``models.py`` has the same tables in Django."""
+
+from __future__ import annotations
+
+import enum
+from datetime import UTC, date, datetime, time, timedelta
+from decimal import Decimal
+from typing import Any
+from uuid import UUID, uuid4
+
+import sqlalchemy as sa
+from sqlalchemy.dialects import mysql
+from sqlalchemy.orm import DeclarativeBase, Mapped, mapped_column
+
+from flocktime import Clock, Timestamp
+from flocktime.integrations.replication.sqlalchemy import Replicated
+from flocktime.integrations.sqlalchemy import TimestampType
+
+MOMENT = sa.DateTime(timezone=True).with_variant(mysql.DATETIME(fsp=6), "mysql", "mariadb")
+
+
+class Colour(enum.Enum):
+    red = 1
+    green = 2
+
+
+class Base(DeclarativeBase):
+    pass
+
+
+class Clocked(Replicated):
+    sync_clock = Clock()
+
+
+class Note(Clocked, Base):
+    __tablename__ = "notes"
+
+    id: Mapped[str] = mapped_column(sa.String(40), primary_key=True)
+    text: Mapped[str] = mapped_column(sa.Text().with_variant(mysql.LONGTEXT, "mysql", "mariadb"))
+    touched: Mapped[datetime] = mapped_column(
+        MOMENT, default=lambda: datetime.now(UTC), onupdate=lambda: datetime.now(UTC)
+    )
+
+
+class Comment(Clocked, Base):
+    __tablename__ = "comments"
+
+    note_id: Mapped[str] = mapped_column(sa.ForeignKey("notes.id", ondelete="CASCADE"), primary_key=True)
+    number: Mapped[int] = mapped_column(primary_key=True)
+
+
+class Sample(Clocked, Base):
+    __tablename__ = "samples"
+
+    id: Mapped[UUID] = mapped_column(primary_key=True, default=uuid4)
+    whole: Mapped[int | None] = mapped_column("order", sa.BigInteger)
+    real: Mapped[float | None] = mapped_column(sa.Double)
+    money: Mapped[Decimal | None] = mapped_column(sa.Numeric(12, 3))
+    flag: Mapped[bool | None]
+    words: Mapped[str | None] = mapped_column(sa.String(40))
+    colour: Mapped[Colour | None]
+    data: Mapped[bytes | None]
+    moment: Mapped[datetime | None] = mapped_column(MOMENT)
+    day: Mapped[date | None]
+    hour: Mapped[time | None] = mapped_column(sa.Time().with_variant(mysql.TIME(fsp=6), "mysql", "mariadb"))
+    span: Mapped[timedelta | None]
+    tree: Mapped[Any | None] = mapped_column(sa.JSON)
+    at: Mapped[Timestamp | None] = mapped_column(TimestampType)
+    double: Mapped[float | None] = mapped_column(sa.Double, sa.Computed("money * 2", persisted=True))
