@@ -43,7 +43,7 @@ def redis(start):
 
 @pytest.mark.parametrize("backend", ["redis", "rpc", "sql"])
 def test_what_waits_comes_after_the_tasks(backend, redis, start, tmp_path) -> None:
-    """In the chord, the worker that is ahead ends first. So the other worker sends the callback, and has heard nothing else of it."""
+    """In the chord, the worker that is ahead ends first. So the other worker sends the callback."""
     url = {"redis": redis, "rpc": "rpc://", "sql": f"db+sqlite:///{tmp_path}/results.db"}[backend]
 
     def run(role):

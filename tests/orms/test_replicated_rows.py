@@ -51,7 +51,7 @@ def beside(orm):
 
 
 def test_a_ring_converges(new_site, rng) -> None:
-    """Three databases with wrong clocks take writes and deletions, and pull at random. A write always replaces what it has seen."""
+    """Three databases with wrong clocks take writes and deletions, and pull at random. A write replaces what it has seen."""
     sites = [new_site(offset_s=offset_s) for offset_s in (-0.2, 0.2, 3600)]
     for step in range(150):
         at, key = rng.randrange(3), str(rng.randrange(8))

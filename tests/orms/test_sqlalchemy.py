@@ -249,7 +249,7 @@ def test_a_dataclass(new_session) -> None:
 
 
 def test_kinds_of_sessions(open_site, engine_name) -> None:
-    """Those of Flask-SQLAlchemy, of engines with autocommit, and of tests that roll back all work. Another open transaction is refused."""
+    """Those of Flask-SQLAlchemy, of engines with autocommit, and of tests that roll back all work."""
     site = open_site("sqlalchemy", engine_name)
     site.put("key", "text")
     assert len(changes(scoped_session(sessionmaker(site.engine)), Note)["rows"]) == 1

@@ -1,6 +1,6 @@
 """Replicated rows of which the last write wins, for PostgreSQL, MySQL, MariaDB and SQLite.
 
-Several databases contain the same table, and each accepts writes. After they have exchanged their changes, all have the same rows.
+Several databases contain the same table, and each accepts writes. After they exchange their changes, all have the same rows.
 The modules ``sqlalchemy`` and ``django`` each offer a base class and the functions ``changes``, ``cursor`` and ``apply``.
 You provide the transport. ``docs/databases.md`` has the recipes.
 """

@@ -2,7 +2,7 @@
 
 Each row has a *version* and a *position*.
 
-**The version decides which write wins.** An UPDATE computes it in the database, above the row's previous version (``_columns.py``).
+**The version decides which write wins.** An UPDATE computes it, above the row's previous version (``_columns.py``).
 ``apply`` writes a whole row, and only if its version is greater. So order and repetition do not matter. A deleted row stays as
 a tombstone, so that the same comparison decides between a write and a deletion.
 

@@ -133,7 +133,7 @@ class SessionTable:
         _rules.check_receiver(
             self.name,
             has_generated_key=table.autoincrement_column is not None,
-            unique=[", ".join(each.columns.keys()) or each.name for each in colliding],
+            unique=[", ".join(each.columns.keys()) or str(each.name) for each in colliding],
             has_cycle=_rules.refers_to_itself(table, lambda each: [key.column.table for key in each.foreign_keys]),
         )
 

@@ -132,7 +132,8 @@ class ReplicatedModel(models.Model):
         """Turn the row into a tombstone. No signal is sent, and ``on_delete`` does not run."""
         alias = using or router.db_for_write(type(self), instance=self)
         self.deleted = True
-        return ReplicatedQuerySet(type(self), using=alias).filter(pk=self.pk).delete()
+        row: ReplicatedQuerySet = ReplicatedQuerySet(type(self), using=alias).filter(pk=self.pk)
+        return row.delete()
 
     @classmethod
     def check(cls, **kwargs: Any) -> list[Any]:
@@ -267,8 +268,8 @@ def _cursor_model(model: Any) -> Any:
 def _set_version_of_fixture(sender: Any, instance: Any, raw: bool, using: str, **_: Any) -> None:
     """``loaddata`` saves fields as they are. A fixture that replaces a row is a write like any other.
 
-    A new row gets just more than the fixture's version. So an edited fixture wins against the row that it was dumped from, and an old
-    backup does not win against later writes.
+    A new row gets just more than the fixture's version. So an edited fixture wins against the row that it was dumped from, and
+    an old backup does not win against later writes.
     """
     if not raw:
         return
