@@ -16,7 +16,7 @@ from uuid import uuid4
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
-from django.db import models
+from django.db import models, transaction
 from django.http import HttpResponse
 from django.test import AsyncClient, Client, RequestFactory, TestCase, override_settings
 from django.test.utils import isolate_apps
@@ -178,6 +178,22 @@ def test_tables_that_only_send(apps, new_alias, attributes, message) -> None:
         apply(thing, batch, using=alias)
 
 
+def test_another_base_class_comes_first(apps, new_alias) -> None:
+    """Writes through a related manager are replicated then too."""
+    first = type("First", (models.Model,), {"__module__": __name__, "Meta": type("Meta", (), {"abstract": True})})
+    folder = model_with("Folder")
+    fields = {
+        "__module__": __name__,
+        "folder": models.ForeignKey(folder, models.CASCADE, null=True, related_name="pages"),
+    }
+    page = type("Page", (first, Clocked), fields)
+    alias = new_alias(folder, page)
+    row = page.objects.using(alias).create()
+    since = changes(page, using=alias)["cursor"]
+    folder.objects.using(alias).create().pages.add(row)
+    assert len(changes(page, since, using=alias)["rows"]) == 1
+
+
 class Reversed(models.TextField):
     """Stands for an encrypted field."""
 
@@ -247,6 +263,28 @@ def test_loaddata(open_site, engine_name, tmp_path) -> None:
     assert one.notes() == other.notes() == restored.notes() == {"kept": "edited", "changed": "edited"}
 
 
+@pytest.mark.parametrize("engine_name", ["sqlite", "postgresql", "mysql"])
+def test_the_audit_trail(apps, new_alias, engine_name) -> None:
+    """In the documented recipe, entries ascend although the account is ahead, and an old copy of it is saved in between."""
+    names = {
+        "__name__": __name__,
+        "models": models,
+        "transaction": transaction,
+        "TimestampField": TimestampField,
+        "clock": clock,
+    }
+    exec(source("databases.md", "@transaction.atomic"), names)
+    account, entry = names["Account"], names["Entry"]
+    alias = new_alias(account, entry, engine_name=engine_name)
+    with routed(alias, alias):
+        old_copy = account.objects.create()
+        account.objects.update(changed=clock.now() + timedelta(hours=1))
+        for action in "abc":
+            names["record"](account.objects.get(), action)
+            old_copy.save()
+        assert list(entry.objects.order_by("at").values_list("action", flat=True)) == ["a", "b", "c"]
+
+
 def test_a_field_that_sets_itself(new_alias, engine_name) -> None:
     """Each kind of save raises it, also if the row is ahead, and the object shows the stored value."""
     orders = Order.objects.using(new_alias(Order, engine_name=engine_name))
@@ -275,7 +313,7 @@ def test_a_field_that_sets_itself(new_alias, engine_name) -> None:
 
 
 MODEL = """
-from django.db import models
+from django.db import models, transaction
 from flocktime import Clock
 from flocktime.integrations.django import TimestampField
 from flocktime.integrations.replication.django import ReplicatedModel

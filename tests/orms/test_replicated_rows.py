@@ -152,7 +152,7 @@ def test_rows_from_before_the_migration(new_site) -> None:
 
 @pytest.mark.parametrize("engine_name", SERVERS)
 def test_a_long_transaction(new_site, beside) -> None:
-    """Its rows arrive after its commit, although their versions are old. Other rows do not wait for it."""
+    """Its rows arrive after its commit, although their versions are old. Committed rows do not wait for it."""
     sender, receiver = new_site(), new_site()
     sender.put("updated", "old")
     with sender.transaction():
@@ -160,9 +160,39 @@ def test_a_long_transaction(new_site, beside) -> None:
         sender.put("inserted", "slow")
         beside(sender, lambda other: other.put("fast", "fast")).result(PATIENCE_S)
         receiver.apply(beside(sender, lambda other: other.changes()).result(PATIENCE_S), sender.name)
-        assert receiver.notes() == {"fast": "fast"}
+        assert receiver.notes() == {"fast": "fast", "updated": "old"}
     assert receiver.pull(sender) == 2
     assert receiver.versions() == sender.versions()
+
+
+@pytest.mark.parametrize("engine_name", SERVERS)
+def test_many_locked_rows_hold_no_other_back(new_site) -> None:
+    """A transaction has locked more waiting rows than a batch contains. A reader gets the row behind them, and then ends."""
+    sender, receiver = new_site(), new_site()
+    sender.insert_notes({f"a{key:04}": "" for key in range(1100)} | {"behind": ""})
+    with sender.engine.connect() as writer:
+        writer.execution_options(isolation_level="READ COMMITTED").exec_driver_sql(
+            "UPDATE notes SET text = 'x' WHERE id < 'b'"
+        )
+        receiver.pull(sender)
+        assert "behind" in receiver.notes()
+    receiver.pull(sender)
+    assert receiver.versions() == sender.versions()
+
+
+@pytest.mark.parametrize("engine_name", SERVERS)
+def test_a_reader_locks_only_its_batch(new_site, monkeypatch) -> None:
+    """The first batch after a migration leaves the other rows to the writers."""
+    site, read_batch, free = new_site(), _rules._read_batch, []
+    site.insert_notes({f"{key:04}": "" for key in range(3000)})
+
+    def count_free_rows(*arguments):
+        free.append(len(site.sql("SELECT id FROM notes FOR UPDATE SKIP LOCKED")))
+        return read_batch(*arguments)
+
+    monkeypatch.setattr(_rules, "_read_batch", count_free_rows)
+    site.changes()
+    assert free == [2500]
 
 
 def test_readers_beside_writers_miss_no_event(new_site, beside) -> None:

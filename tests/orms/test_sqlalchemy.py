@@ -18,6 +18,7 @@ from sqlalchemy.orm import (
     Mapped,
     MappedAsDataclass,
     Session,
+    aliased,
     mapped_column,
     relationship,
     scoped_session,
@@ -116,6 +117,15 @@ def test_writes_that_are_refused(open_site, engine_name) -> None:
         ("cannot change", lambda: setattr(session.get(Note, "key"), "id", "other")),
         ("cannot change", lambda: session.execute(sa.update(Note).values(id="other"))),
         ("upsert", lambda: session.execute(upsert)),
+        (
+            "Set deleted = True",
+            lambda: session.execute(sa.select(Note).from_statement(sa.delete(Note).returning(Note))),
+        ),
+        ("Set deleted = True", lambda: session.execute(sa.delete(aliased(Note)))),
+        ("an alias", lambda: session.execute(sa.update(aliased(Note)).values(text="new"))),
+        ("cannot change", lambda: session.execute(Note.__table__.update(), {"id": "other"})),
+        ("cannot change", lambda: session.execute(sa.update(Note).ordered_values((Note.id, "other")))),
+        ("sets notes.sync_position", lambda: session.execute(sa.insert(Note).values([{**row, "sync_position": 1}]))),
         ("sets notes.sync_version", lambda: session.execute(sa.update(Note).values(sync_version=Timestamp(1)))),
         ("sets notes.sync_position", lambda: session.execute(sa.update(Note), [{**row, "sync_position": 1}])),
         (
@@ -183,6 +193,7 @@ def test_a_model_needs_a_clock_and_one_table(base, new_session) -> None:
     ("attributes", "message"),
     [
         (lambda: {"id": mapped_column(sa.Integer, primary_key=True)}, "auto-incremented"),
+        (lambda: {"line": mapped_column(sa.Integer, sa.Sequence("lines"), primary_key=True)}, "auto-incremented"),
         (lambda: {"email": mapped_column(sa.Text, unique=True)}, "the unique email"),
         (lambda: {"email": mapped_column(sa.Text, unique=True, index=True)}, "the unique email"),
         (lambda: {"parent": mapped_column(sa.ForeignKey("things.id"))}, "leads back to it"),
@@ -191,7 +202,7 @@ def test_a_model_needs_a_clock_and_one_table(base, new_session) -> None:
 def test_tables_that_only_send(base, new_session, attributes, message) -> None:
     """``apply`` refuses them."""
     thing = _model(base, **attributes())
-    session = new_session(base)
+    session = new_session(base, "postgresql")
     session.add(thing())
     session.commit()
     batch = changes(session, thing)
@@ -216,10 +227,11 @@ def test_custom_types_arrays_and_schemas(base, new_session) -> None:
     """Custom types travel as they are stored. A type without a form in JSON is refused by name."""
     sa.event.listen(base.metadata, "before_create", sa.DDL("CREATE SCHEMA shop"))
     columns = {"secret": Reversed, "pickled": sa.PickleType, "keys": sa.ARRAY(sa.Uuid), "tree": postgresql.JSONB}
+    columns["tags"] = sa.JSON().with_variant(sa.ARRAY(sa.Text), "postgresql")
     attributes = {name: mapped_column(kind, nullable=False) for name, kind in columns.items()}
     thing = _model(base, **attributes, range=mapped_column(postgresql.INT4RANGE), __table_args__={"schema": "shop"})
     sender, receiver = new_session(base, "postgresql"), new_session(base, "postgresql")
-    values = {"secret": "abc", "pickled": {1, 2}, "keys": [uuid4(), None], "tree": None}
+    values = {"secret": "abc", "pickled": {1, 2}, "keys": [uuid4(), None], "tree": None, "tags": ["a"]}
     sender.add(thing(**values))
     sender.commit()
     batch = changes(sender, thing)
@@ -340,7 +352,7 @@ def test_a_column_that_sets_itself(base, new_session, engine_name) -> None:
 def test_the_audit_trail(new_session, engine_name) -> None:
     """Four instances with wrong clocks run the documented recipe at once. The entries sort in the order of their transactions."""
     recipe = {"__name__": "__recipe__"}
-    code = source("databases.md", "def record(").partition("\nengine = ")[0]
+    code = source("databases.md", "with_for_update").partition("\nengine = ")[0]
     exec(compile(code, "databases.md", "exec", dont_inherit=True), recipe)
     entry, session = recipe["Entry"], new_session(recipe["Base"], engine_name)
     session.add(recipe["Account"](id=1))

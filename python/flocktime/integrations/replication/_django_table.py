@@ -5,7 +5,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
 from datetime import date, datetime, time, timedelta
@@ -56,6 +56,7 @@ class ModelTable:
         self._stored_fields = [_as_stored(field) for field in self._fields]
         self._rows = models.QuerySet(model, using=alias)  # its updates set no versions
         self._positions = models.QuerySet(model._sync_model, using=alias)
+        self._key_order = [field.attname for field in model._meta.pk_fields]
         self.name: str = model._meta.db_table
         self.vendor = vendor_of(self._connection.vendor)
         self.keys: Sequence[str] = [field.column for field in model._meta.pk_fields]
@@ -92,16 +93,18 @@ class ModelTable:
     def move_position(self, source: str, old: int, new: int) -> None:
         self._positions.filter(source=source, position=old).update(position=new)
 
-    def has_waiting(self) -> bool:
-        return bool(self._waiting()[:1])
+    def waiting(self, limit: int, after: Any = None) -> Sequence[Any]:
+        rows = self._rows.filter(sync_position=None)
+        if after is not None:
+            rows = rows.filter(pk__gt=after)
+        # PostgreSQL reads the index in order only if the position is named here, and MySQL only if it is not.
+        order = self._key_order if self.vendor == "mysql" else [POSITION, *self._key_order]
+        return list(rows.order_by(*order).values_list("pk", flat=True)[:limit])
 
-    def lock_waiting(self, limit: int) -> Sequence[Any]:
+    def lock(self, keys: Sequence[Any]) -> Collection[Any]:
         no_key = self._connection.features.has_select_for_no_key_update
-        return list(self._waiting().select_for_update(skip_locked=True, no_key=no_key)[:limit])
-
-    def _waiting(self) -> Any:
-        keys = [field.attname for field in self._model._meta.pk_fields]
-        return self._rows.filter(sync_position=None).order_by(POSITION, *keys).values_list("pk", flat=True)
+        rows = self._rows.filter(pk__in=keys).order_by()
+        return set(rows.select_for_update(skip_locked=True, no_key=no_key).values_list("pk", flat=True))
 
     def number(self, keys: Sequence[Any], first: int, first_version: Timestamp) -> None:
         positions = [models.When(pk=key, then=first + at) for at, key in enumerate(keys)]
@@ -118,12 +121,18 @@ class ModelTable:
         )
 
     def read(self, after: int, until: int, limit: int) -> Sequence[Sequence[Any]]:
+        rows = self._rows.filter(sync_position__gt=after, sync_position__lte=until).order_by(POSITION)
+        return list(self._values(rows)[:limit])
+
+    def read_keys(self, keys: Sequence[Any]) -> Sequence[Sequence[Any]]:
+        return list(self._values(self._rows.filter(pk__in=keys, sync_version__isnull=False).order_by(*self._key_order)))
+
+    def _values(self, rows: Any) -> Any:
         selected = [
             field.attname if stored is field else models.ExpressionWrapper(models.F(field.attname), stored)
             for field, stored in zip(self._fields, self._stored_fields, strict=True)
         ]
-        rows = self._rows.filter(sync_position__gt=after, sync_position__lte=until).order_by(POSITION)
-        return list(rows.values_list(*selected, POSITION)[:limit])
+        return rows.values_list(*selected, POSITION)
 
     def write_newer(self, rows: Sequence[dict[str, Any]]) -> None:
         fields = {column.name: stored for column, stored in zip(self.columns, self._stored_fields, strict=True)}

@@ -9,6 +9,7 @@ a tombstone, so that the same comparison decides between a write and a deletion.
 **The position says which rows a reader still needs.** Versions cannot do that: a transaction may commit long after it has got its
 version, and a forwarded row keeps an old version. So each write clears the position, and ``changes`` numbers the committed rows
 that have none, under a lock. Positions thus appear in order. Writers wait neither for each other nor for a slow transaction.
+A row that a writer has locked cannot be numbered. Its committed state is sent nevertheless, or a busy row would never be.
 
 Positions follow the database's clock in microseconds, so that a restored database does not use them again. That is one clock,
 whereas the readers of a database may run on many hosts.
@@ -19,7 +20,7 @@ The receiver stores its cursor in the same transaction as the rows. So a rollbac
 from __future__ import annotations
 
 import reprlib
-from collections.abc import Callable, Iterable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager, suppress
 from typing import Any, Final, Protocol, TypeVar
 
@@ -87,17 +88,20 @@ class Table(Protocol):
     def move_position(self, source: str, old: int, new: int) -> None:
         """Replace the position under this name if it is ``old``."""
 
-    def has_waiting(self) -> bool:
-        """Whether a row has no position."""
+    def waiting(self, limit: int, after: Any = None) -> Sequence[Any]:
+        """The keys of committed rows without a position, in order, after a key. It locks nothing."""
 
-    def lock_waiting(self, limit: int) -> Sequence[Any]:
-        """Lock rows without a position, and return their keys in order. Rows that writers have locked are skipped."""
+    def lock(self, keys: Sequence[Any]) -> Collection[Any]:
+        """Lock these rows, and return their keys. Rows that writers have locked are skipped."""
 
     def number(self, keys: Sequence[Any], first: int, first_version: Timestamp) -> None:
         """Give these rows consecutive positions, and a version if they have none. No other column changes."""
 
     def read(self, after: int, until: int, limit: int) -> Sequence[Sequence[Any]]:
         """Rows in the order of their positions. Each has the values of ``columns``, and then its position."""
+
+    def read_keys(self, keys: Sequence[Any]) -> Sequence[Sequence[Any]]:
+        """The same for the rows with these keys that have a version."""
 
     def write_newer(self, rows: Sequence[dict[str, Any]]) -> None:
         """Insert the rows, or replace those with a smaller version. They get no position, so that they are forwarded."""
@@ -119,20 +123,40 @@ def changes(table: Table, since: int) -> Batch:
         raise ValueError(f"since must be from 0 to {MAX_POSITION}, not {since}. Pass what cursor() returns")
     # A transaction of its own, because SQLite does not wait for its lock if a transaction has read before it writes.
     with table.own_transaction():
-        has_waiting = table.has_waiting()
+        has_waiting = bool(table.waiting(1))
     with table.own_transaction():
         if not has_waiting:
             latest = table.stored_position(_OWN)
-            return _read_batch(table, since, _start(since, latest), latest)
+            return _read_batch(table, since, _start(since, latest), latest, [])
         with _ended_if_hanging(table):
             table.lock_position(_OWN)
             before = table.stored_position(_OWN)
-            keys = table.lock_waiting(SENT_ROWS)
-            latest = _number(table, keys, before)
+            locked, busy = _lock_waiting(table)
+            latest = _number(table, locked, before)
             # Before the commit, because a row that is written all the time would lose its position again first.
-            batch = _read_batch(table, since, _start(since, before), latest)
-    batch["more"] = batch["more"] or len(keys) == SENT_ROWS
+            batch = _read_batch(table, since, _start(since, before), latest, busy)
+    if locked and len(locked) + len(busy) >= SENT_ROWS:
+        batch["more"] = True
     return batch
+
+
+def _lock_waiting(table: Table) -> tuple[list[Any], list[Any]]:
+    """The keys of waiting rows that are now locked, in order, and those of rows that writers have locked.
+
+    The rows are found before they are locked, because a locking read of MySQL has no snapshot. It could skip an event just before
+    its commit, and then find the next event of the same writer.
+    """
+    locked: list[Any] = []
+    busy: list[Any] = []
+    keys = table.waiting(SENT_ROWS)
+    while keys:
+        taken = table.lock(keys)
+        locked += [key for key in keys if key in taken]
+        busy = [*busy, *(key for key in keys if key not in taken)][:SENT_ROWS]
+        if locked or len(keys) < SENT_ROWS:
+            break
+        keys = table.waiting(SENT_ROWS, after=keys[-1])
+    return locked, busy
 
 
 def _start(since: int, latest: int) -> int:
@@ -152,23 +176,59 @@ def _number(table: Table, keys: Sequence[Any], latest: int) -> int:
     return last
 
 
-def _read_batch(table: Table, since: int, after: int, latest: int) -> Batch:
-    batch: Batch = {"format": FORMAT, "table": table.name, "since": since, "cursor": after, "more": True, "rows": []}
-    rows, free_bytes, largest_bytes, limit = batch["rows"], SENT_BYTES, 0, _FIRST_PAGE_ROWS
-    while True:
-        page = table.read(batch["cursor"], latest, limit)
+def _read_batch(table: Table, since: int, after: int, latest: int, busy: Sequence[Any]) -> Batch:
+    """The rows between two positions, as far as they fit, and then the busy rows. These do not move the cursor."""
+    rows = _Rows(table)
+    end = _add_numbered(rows, table, after, latest)
+    for at in range(0, len(busy), _FIRST_PAGE_ROWS):
+        if end < latest or not all(
+            rows.add(values) for *values, _ in table.read_keys(busy[at : at + _FIRST_PAGE_ROWS])
+        ):
+            break
+    return {
+        "format": FORMAT,
+        "table": table.name,
+        "since": since,
+        "cursor": end,
+        "more": end < latest,
+        "rows": rows.encoded,
+    }
+
+
+def _add_numbered(rows: _Rows, table: Table, after: int, latest: int) -> int:
+    """Returns the position up to which all rows were added."""
+    while after < latest and (limit := rows.room()):
+        page = table.read(after, latest, limit)
         for *values, position in page:
-            row, size = encode_row(table.name, table.columns, values)
-            if rows and size > free_bytes:
-                return batch
-            rows.append(row)
-            batch["cursor"], free_bytes, largest_bytes = position, free_bytes - size, max(largest_bytes, size)
-        if len(page) < limit or batch["cursor"] == latest:
-            batch["cursor"], batch["more"] = latest, False
-            return batch
-        limit = min(SENT_ROWS - len(rows), free_bytes // largest_bytes)
-        if limit <= 0:
-            return batch
+            if not rows.add(values):
+                return after
+            after = position
+        if len(page) < limit:
+            return latest
+    return after
+
+
+class _Rows:
+    """The rows of a batch, within its limits."""
+
+    def __init__(self, table: Table) -> None:
+        self.encoded: list[dict[str, Any]] = []
+        self._table, self._free_bytes, self._largest_bytes = table, SENT_BYTES, 0
+
+    def add(self, values: Sequence[Any]) -> bool:
+        """Add a row if it fits. The first row always fits."""
+        row, size = encode_row(self._table.name, self._table.columns, values)
+        if self.encoded and (size > self._free_bytes or len(self.encoded) == SENT_ROWS):
+            return False
+        self.encoded.append(row)
+        self._free_bytes, self._largest_bytes = self._free_bytes - size, max(self._largest_bytes, size)
+        return True
+
+    def room(self) -> int:
+        """How many more rows are worth reading. Large rows are thus never loaded by the hundred."""
+        if not self.encoded:
+            return _FIRST_PAGE_ROWS
+        return max(0, min(SENT_ROWS - len(self.encoded), self._free_bytes // self._largest_bytes))
 
 
 @contextmanager
@@ -275,7 +335,10 @@ def clock_of(model: Any) -> Clock:
 def check_receiver(table: str, *, has_generated_key: bool, unique: Sequence[str], has_cycle: bool) -> None:
     """Refuse a table in which valid rows of another database could collide, or wait for each other."""
     if has_generated_key:
-        why = "its key is auto-incremented, so two databases give one key to different rows. Use a UUID or a timestamp"
+        why = (
+            "its key is auto-incremented, so two databases give one key to different rows. "
+            "Use a UUID or a timestamp, or declare that you assign the key (autoincrement=False)"
+        )
     elif unique:
         why = (
             f"two databases can give the unique {unique[0]} to different rows. Make it the key, or drop the constraint"

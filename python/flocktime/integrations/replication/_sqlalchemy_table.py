@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Sequence
+from collections.abc import Callable, Collection, Iterator, Sequence
 from contextlib import contextmanager, suppress
 from dataclasses import replace
 from datetime import timedelta
@@ -40,6 +40,9 @@ class SessionTable:
         self.name = str(self._table.name)
         self.vendor = vendor_of(self._bind.dialect.name)
         self.keys: Sequence[str] = [column.name for column in self._key_columns]
+        self._raw_keys: list[Any] = [*self._key_columns]
+        if self.vendor == "sqlite":  # keys go back as they came, because another program may have used another notation
+            self._raw_keys = [sa.type_coerce(column, sa.types.NullType()) for column in self._key_columns]
 
     def _execute(self, statement: Any, parameters: Any = None) -> sa.CursorResult[Any]:
         # On the connection, because the session refuses statements that set versions.
@@ -71,37 +74,46 @@ class SessionTable:
         stored = self._sync.c
         self._execute(self._sync.update().where(stored.source == source, stored.position == old).values(position=new))
 
-    def has_waiting(self) -> bool:
-        return self._execute(self._waiting().limit(1)).first() is not None
+    def waiting(self, limit: int, after: Any = None) -> Sequence[Any]:
+        columns = self._raw_keys
+        query = sa.select(*columns).where(self._position.is_(None))
+        if after is not None:
+            query = query.where(sa.tuple_(*columns) > sa.tuple_(*self._literals(after)))
+        # PostgreSQL reads the index in order only if the position is named here, and MySQL only if it is not.
+        order = self._key_columns if self.vendor == "mysql" else [self._position, *self._key_columns]
+        return self._execute(query.order_by(*order).limit(limit)).all()
 
-    def lock_waiting(self, limit: int) -> Sequence[Any]:
-        return self._execute(self._waiting().limit(limit).with_for_update(skip_locked=True, key_share=True)).all()
+    def lock(self, keys: Sequence[Any]) -> Collection[Any]:
+        query = sa.select(*self._raw_keys).where(self._has_key_in(keys))
+        return set(self._execute(query.with_for_update(skip_locked=True, key_share=True)))
 
-    def _waiting(self) -> Any:
-        return sa.select(*self._raw_keys()).where(self._position.is_(None)).order_by(self._position, *self._key_columns)
+    def _has_key_in(self, keys: Sequence[Any]) -> Any:
+        if len(self.keys) == 1:
+            return self._raw_keys[0].in_([self._literals(key)[0] for key in keys])
+        return sa.or_(*map(self._has_key, keys))  # SQLite would use no index for a list of tuples
 
-    def _raw_keys(self) -> list[Any]:
-        """Keys go back to SQLite as they came, because another program may have written them in another notation."""
-        if self.vendor == "sqlite":
-            return [sa.type_coerce(column, sa.types.NullType()) for column in self._key_columns]
-        return [*self._key_columns]
+    def _has_key(self, key: Any) -> Any:
+        return sa.and_(*(column == part for column, part in zip(self._raw_keys, self._literals(key), strict=True)))
+
+    def _literals(self, key: Any) -> list[Any]:
+        return [sa.literal(part, column.type) for column, part in zip(self._raw_keys, key, strict=True)]
 
     def number(self, keys: Sequence[Any], first: int, first_version: Timestamp) -> None:
-        columns, version = self._raw_keys(), self._table.c[VERSION]
-        matches = [
-            sa.and_(*(column == sa.literal(part, column.type) for column, part in zip(columns, key, strict=True)))
-            for key in keys
-        ]
-        offset = sa.case(*((match, sa.literal_column(str(at))) for at, match in enumerate(matches)))
+        version = self._table.c[VERSION]
+        offset = sa.case(*((self._has_key(key), sa.literal_column(str(at))) for at, key in enumerate(keys)))
         # MySQL sets a column with ON UPDATE CURRENT_TIMESTAMP unless the statement assigns it.
         values: dict[Any, Any] = {each: each for each in self._table.c if isinstance(each.type, sa.DateTime)}
         values[self._position] = sa.literal(first, sa.BigInteger) + offset
         values[version] = sa.func.coalesce(version, sa.literal(first_version, TimestampType))
-        self._execute(self._table.update().where(sa.or_(*matches)).values(values))
+        self._execute(self._table.update().where(self._has_key_in(keys)).values(values))
 
     def read(self, after: int, until: int, limit: int) -> Sequence[Sequence[Any]]:
         query = sa.select(self._table).where(self._position > after, self._position <= until)
         return self._execute(query.order_by(self._position).limit(limit)).all()
+
+    def read_keys(self, keys: Sequence[Any]) -> Sequence[Sequence[Any]]:
+        query = sa.select(self._table).where(self._has_key_in(keys), self._table.c[VERSION].is_not(None))
+        return self._execute(query.order_by(*self._key_columns)).all()
 
     def write_newer(self, rows: Sequence[dict[str, Any]]) -> None:
         self._session.flush()
@@ -132,10 +144,14 @@ class SessionTable:
         colliding = [each for each in unique if not set(table.primary_key) <= set(each.columns)]
         _rules.check_receiver(
             self.name,
-            has_generated_key=table.autoincrement_column is not None,
+            has_generated_key=table.autoincrement_column is not None or any(map(_is_counted, table.primary_key)),
             unique=[", ".join(each.columns.keys()) or str(each.name) for each in colliding],
             has_cycle=_rules.refers_to_itself(table, lambda each: [key.column.table for key in each.foreign_keys]),
         )
+
+
+def _is_counted(column: sa.Column[Any]) -> bool:
+    return isinstance(column.default, sa.Sequence) or column.identity is not None
 
 
 @lru_cache(maxsize=1000)
@@ -158,6 +174,8 @@ def _stored_type(kind: Any, is_nullable: bool, dialect: sa.Dialect) -> Any:
         return _stored_type(kind.load_dialect_impl(dialect), is_nullable, dialect)
     if isinstance(kind, sa.Enum):
         return sa.Enum(*kind.enums, name=kind.name, schema=kind.schema, native_enum=kind.native_enum)
+    if isinstance(kind, sa.JSON):
+        kind = kind.dialect_impl(dialect)  # its variant may be JSONB or an array
     if isinstance(kind, sa.JSON):
         return type(kind)(none_as_null=is_nullable)
     if isinstance(kind, sa.ARRAY):

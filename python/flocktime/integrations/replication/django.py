@@ -119,7 +119,6 @@ class ReplicatedModel(models.Model):
 
     class Meta:
         abstract = True
-        base_manager_name = "all_objects"
 
     def save_base(self, *args: Any, update_fields: Any = None, **kwargs: Any) -> None:
         """Mark the row as changed, whichever fields are saved."""
@@ -233,6 +232,8 @@ def _is_replicated(model: Any) -> bool:
 def _prepare(sender: Any, **_: Any) -> None:
     if not _is_replicated(sender):
         return
+    # Related managers write through this manager, and Django inherits its name only from the first base class.
+    sender._meta.base_manager_name = sender._meta.base_manager_name or "all_objects"
     pre_save.connect(_set_version_of_fixture, sender)
     pre_delete.connect(_refuse_removal, sender)
     if sender._meta.get_field(POSITION).model is sender:

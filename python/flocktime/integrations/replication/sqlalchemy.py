@@ -22,6 +22,7 @@ With asyncio, pass the functions to ``run_sync``: ``await session.run_sync(chang
 
 from __future__ import annotations
 
+from collections.abc import Mapping
 from typing import TYPE_CHECKING, Any, ClassVar
 
 import sqlalchemy as sa
@@ -206,23 +207,43 @@ def _refuse_delete(mapper: Any, _connection: Any, _row: Any) -> None:
 
 @sa.event.listens_for(Session, "do_orm_execute")
 def _check_statement(state: Any) -> None:
-    statement = state.statement
-    if not statement.is_dml or SYNC_TABLE not in getattr(table := getattr(statement, "table", None), "info", ()):
+    statement = getattr(state.statement, "element", state.statement)  # from_statement() wraps it
+    if not statement.is_dml:
         return
-    assert table is not None
-    if state.is_delete:
+    is_alias = isinstance(statement.table, sa.Alias)
+    table = statement.table.element if is_alias else statement.table
+    if SYNC_TABLE not in getattr(table, "info", ()):
+        return
+    if statement.is_delete:
         raise ReplicationError(_USE_TOMBSTONE.format(table))
-    # SQLAlchemy has no public way to read these parts of a statement.
+    if is_alias:
+        raise ReplicationError(
+            f"an update of an alias would not raise the versions in {table}. Update the model itself"
+        )
     on_conflict = getattr(statement, "_post_values_clause", None)
     if on_conflict is not None and "Nothing" not in type(on_conflict).__name__:
         raise ReplicationError(f"an upsert would not raise the versions in {table}. Use Session.merge or update()")
-    assigned = {getattr(column, "key", column) for column in getattr(statement, "_values", None) or ()}
-    if state.is_update and assigned & set(table.primary_key.columns.keys()):
+
+    assigned, parameters = _assigned_columns(statement), state.parameters or {}
+    if isinstance(parameters, Mapping):
+        assigned.update(parameters)
+    # A list of parameters has keys too, but the ORM finds the rows by them.
+    if statement.is_update and assigned & set(table.primary_key.columns.keys()):
         raise ReplicationError(_KEEP_KEY.format(table))
-    parameters = state.parameters or {}
-    assigned.update(*([parameters] if isinstance(parameters, dict) else parameters))
-    assigned.update(getattr(statement, "_select_names", None) or ())
+    if not isinstance(parameters, Mapping):
+        assigned.update(*parameters)
     if own := assigned & {VERSION, POSITION}:
         raise ReplicationError(
             f"the statement sets {table}.{min(own)}, so other databases could miss it. Omit that column"
         )
+
+
+def _assigned_columns(statement: Any) -> set[str]:
+    """The keys of the columns that an INSERT or UPDATE names. SQLAlchemy has no public way to read them."""
+
+    def part(name: str) -> Any:
+        return getattr(statement, name, None) or ()
+
+    columns = [*part("_values"), *part("_select_names"), *(column for column, _ in part("_ordered_values"))]
+    columns += [column for rows in part("_multi_values") for row in rows if isinstance(row, Mapping) for column in row]
+    return {getattr(column, "key", column) for column in columns}
