@@ -7,12 +7,14 @@ import importlib
 import inspect
 import re
 from collections.abc import Iterator, Mapping
+from contextlib import contextmanager, nullcontext
 from dataclasses import astuple, is_dataclass
 from enum import EnumType
 from inspect import Parameter
 from pathlib import Path
 from types import ModuleType
 from typing import Any, get_args
+from unittest.mock import patch
 
 import flocktime
 from tests.compatibility.comparison import Names
@@ -47,11 +49,25 @@ def modules_without_underscore() -> list[str]:
 def imported(name: str) -> ModuleType | None:
     """Import a module, or return ``None`` if flocktime lacks it. A missing third-party package remains an error."""
     try:
-        return importlib.import_module(name)
+        with _django_project() if name.endswith("replication.django") else nullcontext():
+            return importlib.import_module(name)
     except ModuleNotFoundError as absent:
         if not f"{name}.".startswith(f"{absent.name}."):
             raise
         return None
+
+
+@contextmanager
+def _django_project() -> Iterator[None]:
+    """Lets a module define an abstract model. A process can configure a real project only once, and other tests do that."""
+    from django.apps import apps
+    from django.conf import UserSettingsHolder, global_settings, settings
+
+    with (
+        patch.object(settings, "_wrapped", UserSettingsHolder(global_settings)),
+        patch.object(apps, "apps_ready", True),
+    ):
+        yield
 
 
 def names_of_module(module: ModuleType, known: Names) -> Iterator[tuple[str, str | None]]:

@@ -171,8 +171,8 @@ def test_mappings_that_change_rows_unseen(base, attributes, message) -> None:
 
 def test_a_model_needs_a_clock_and_one_table(base, new_session) -> None:
     """Single-table inheritance works."""
-    with pytest.raises(ReplicationError, match="Thing needs the class attribute sync_clock"):
-        _model(base, Replicated)
+    with pytest.raises(ReplicationError, match="Other needs the class attribute sync_clock"):
+        type("Other", (Replicated, base), {"__tablename__": "others", "id": mapped_column(sa.Uuid, primary_key=True)})
     thing = _model(base, kind=mapped_column(sa.String(9)), __mapper_args__={"polymorphic_on": "kind"})
     lamp = type(
         "Lamp", (thing,), {"watts": mapped_column(sa.Integer), "__mapper_args__": {"polymorphic_identity": "lamp"}}

@@ -9,7 +9,7 @@ from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
 from asgiref.sync import iscoroutinefunction, markcoroutinefunction
-from django.conf import settings
+from django import conf
 from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse
 from django.utils.module_loading import import_string
@@ -82,7 +82,7 @@ class FlocktimeMiddleware:
 
 
 def _configured_clock() -> Clock | Flock:
-    setting = getattr(settings, "FLOCKTIME_CLOCK", None)
+    setting = getattr(conf.settings, "FLOCKTIME_CLOCK", None)
     try:
         clock: Any = import_string(setting) if isinstance(setting, str) else setting
         clock_and_flock(clock)

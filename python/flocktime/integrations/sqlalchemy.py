@@ -93,6 +93,11 @@ class NowAfter(sa.ColumnElement[Timestamp]):
 
     def __init__(self, clock: Clock | Flock) -> None:
         self._clock, _ = clock_and_flock(clock)
+        self._watch_connections()
+
+    @staticmethod
+    def _watch_connections() -> None:
+        """Programs that only use ``TimestampType`` get no listener."""
         if not sa.event.contains(sa.Pool, "checkout", _prepare_sqlite):
             sa.event.listen(sa.Pool, "checkout", _prepare_sqlite)
 

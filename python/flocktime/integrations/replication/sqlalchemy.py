@@ -139,8 +139,8 @@ class _NextVersion(NowAfter):
     inherit_cache = False
 
     def __init__(self, model: Any) -> None:
-        super().__init__(clock_of(model))
         self._model = model
+        self._watch_connections()
 
     def _now(self) -> Timestamp:
         return clock_of(self._model)._now_on_the_side()
@@ -151,6 +151,7 @@ class _NextVersion(NowAfter):
 
 @sa.event.listens_for(Replicated, "after_mapper_constructed", propagate=True)
 def _add_index_and_cursors(mapper: Any, model: Any) -> None:
+    clock_of(model)  # raises here, and not at the first write
     table = mapper.local_table
     if mapper.inherits is not None and not mapper.single:
         raise ReplicationError(f"{model.__name__} has its columns in several tables. Use single-table inheritance")
