@@ -228,3 +228,8 @@ def test_one_order_brings_a_wrong_flock_back(nodes: int, fault: dict, cut_s: tup
     members = simulate(data, seed).members
     assert all(abs(member.timestamp_offset_us) < 100_000 for member in members)
     assert {member.state for member in members} == {"synchronised"}
+
+
+def test_a_peer_that_returns_is_not_accused() -> None:
+    """In this run, a member hears a former partner again after 215 s, and extrapolates from three old samples."""
+    assert CATALOGUE["lan"].run(2).outcome.summary.honest_accused_max == 0

@@ -173,9 +173,10 @@ impl Peers {
             // A peer that is on its way may be far off, but one that claims to be synchronised may not.
             let allowed_ns =
                 if process.is_synchronised() { (WRONG_GATES * step.gate_ns).max(WRONG_NS) } else { max_drift_ns };
-            // The error covers two standard errors of the rate. An accusation needs four, so the growth with age counts twice.
+            // The error covers two standard errors of the rate. An accusation needs ten, so the growth with age counts five times:
+            // a rate from three samples has been off by eight, when its peer was heard again after minutes.
             let growth_ns = error_ns - process.filter.least_error_ns().unwrap_or(error_ns);
-            let wrong = (ns - step.median_ns).abs() > allowed_ns + error_ns + growth_ns;
+            let wrong = (ns - step.median_ns).abs() > allowed_ns + error_ns + 4.0 * growth_ns;
             // A member that has not joined shows its OS clock, which may be right although the flock is far from it.
             let is_new = !process.latest.synchronised_once && !process.is_synchronised();
             let is_with_os_clocks = (ns - step.median_ns - os_median_ns).abs() <= max_drift_ns;
