@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 import flocktime
+from tests.compatibility.modules import imported
 from tests.support import environment
 
 PACKAGE = Path(flocktime.__file__).parent
@@ -34,7 +35,7 @@ def _modules() -> list[str]:
 def test_all_is_complete_and_true(name: str) -> None:
     """Every public module has an ``__all__``; all in it exists, and what is public and made here is in it."""
     try:
-        module = importlib.import_module(name)
+        module = imported(name)
     except ModuleNotFoundError as missing:
         if str(missing.name).startswith("flocktime"):
             raise

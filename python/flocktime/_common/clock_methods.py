@@ -94,6 +94,7 @@ class ClockMethods(Single):
         return issued if issued > stored else successor(stored)
 
     def _is_within_limit(self, ts: Timestamp) -> bool:
+        """Whether ``update`` would merge a timestamp of this time, whatever the drift policy."""
         if ts.physical_us > self._Timestamp.MAX.physical_us - LAST_DAY_US:
             return False
         limit = self.max_drift

@@ -14,10 +14,10 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import UTC, datetime, timedelta
 from functools import wraps
+from importlib.util import find_spec
 from typing import TYPE_CHECKING, Any
 
 from celery.backends.base import Backend
-from celery.backends.redis import RedisBackend
 from celery.backends.rpc import RPCBackend
 
 from flocktime import ClockError, Timestamp
@@ -39,7 +39,8 @@ def connect(clock: Clock | Flock) -> None:
         _after(Backend, "_get_result_meta", _add_timestamp)
         _after(RPCBackend, "_to_result", _add_timestamp)
         _after(Backend, "meta_from_decoded", _merge_timestamp)
-        _fetch_parts_of_chords()
+        if find_spec("redis") is not None:
+            _fetch_parts_of_chords()
     _clock, _ = clock_and_flock(clock)
 
 
@@ -83,6 +84,8 @@ def _merge_timestamp(clock: Clock, record: dict[str, Any]) -> None:
 
 def _fetch_parts_of_chords() -> None:
     """On Redis, the last task of a chord reads the others' values from a list without their records. Fetch these too."""
+    from celery.backends.redis import RedisBackend  # needs the package redis
+
     unpack = RedisBackend._unpack_chord_result
 
     @wraps(unpack)
