@@ -81,11 +81,10 @@ def mariadb() -> Iterator[str]:
     if not shutil.which("mariadb-install-db") or not shutil.which("mariadbd"):
         pytest.skip("MariaDB is not installed")
     with _folder() as folder:
-        data = f"--datadir={folder / 'data'}"
-        _run("mariadb-install-db", "--no-defaults", "--auth-root-authentication-method=normal", data)
+        _run("mariadb-install-db", *_own_files(folder), "--auth-root-authentication-method=normal")
         # Debian's configuration has this character set. Without any, MariaDB 10 uses latin1.
         with _serving(
-            ["mariadbd", "--no-defaults", data, "--character-set-server=utf8mb4"], folder, UNPRIVILEGED
+            ["mariadbd", *_own_files(folder), "--character-set-server=utf8mb4"], folder, UNPRIVILEGED
         ) as socket:
             yield socket
 
@@ -98,10 +97,15 @@ def mysql() -> Iterator[str]:
         pytest.skip("MYSQLD does not name a MySQL server")
     with _folder() as folder:
         # The unprivileged user may not reach the program, and this server accepts root.
-        command = [program, "--no-defaults", f"--datadir={folder / 'data'}", f"--user={getpass.getuser()}"]
+        command = [program, *_own_files(folder), f"--user={getpass.getuser()}"]
         subprocess.run([*command, "--initialize-insecure"], capture_output=True, check=True)
         with _serving([*command, "--mysqlx=OFF"], folder, {}) as socket:
             yield socket
+
+
+def _own_files(folder: Path) -> list[str]:
+    """Options of MySQL and MariaDB. A server that starts deletes the temporary tables of others in the same folder."""
+    return ["--no-defaults", f"--datadir={folder / 'data'}", f"--tmpdir={folder}"]
 
 
 @contextmanager
