@@ -403,3 +403,23 @@ def test_the_documented_exceptions(new_site) -> None:
     other.pull(third)
     assert "later" in other.notes()
     assert "third" not in other.notes()
+
+
+def test_a_tombstone_leaves_its_children(new_site) -> None:
+    """No cascade runs, and the tombstone with its content goes to any reader."""
+    site = new_site()
+    site.put("parent", "personal")
+    site.save("Comment", note_id="parent", number=1)
+    site.delete("parent")
+    assert [(row["text"], row["deleted"]) for row in site.changes()["rows"]] == [("personal", True)]
+    assert [row["deleted"] for row in site.changes(model="Comment")["rows"]] == [False]
+
+
+def test_triggers_and_collations(open_site, orm) -> None:
+    """As documented, an UPDATE trigger also fires for numbering, and MariaDB takes keys that differ in case for one key."""
+    sender, receiver = open_site(orm, "sqlite"), open_site(orm, "mariadb")
+    sender.sql("CREATE TABLE fired (id text)")
+    sender.sql("CREATE TRIGGER noting AFTER UPDATE ON notes BEGIN INSERT INTO fired VALUES (new.id); END")
+    sender.insert_notes({"key": "", "KEY": ""})
+    receiver.pull(sender)
+    assert (len(sender.sql("SELECT id FROM fired")), len(receiver.notes())) == (2, 1)
