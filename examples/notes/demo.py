@@ -32,7 +32,7 @@ def show(heading: str) -> None:
 
 
 with TemporaryDirectory() as folder, instance(f"{folder}/eu.db", 3600) as eu, instance(f"{folder}/us.db", -0.2) as us:
-    print("The clock of eu is an hour ahead, and that of us is 0.2 s behind.", flush=True)
+    print("The clock of eu is an hour ahead, and the clock of us is 0.2 s behind.", flush=True)
     call("PUT", f"{eu}/notes/plan", "draft")
     call("PUT", f"{eu}/notes/todo", "call the bank")
     call("POST", f"{us}/pull/eu", eu)

@@ -13,7 +13,7 @@ from flocktime import Timestamp
 #: So many rows of a table are filled at once.
 FILLED_ROWS: Final = 500
 
-#: An UPDATE has locked its row, so it can compare the row's timestamp with that of the clock without another query. If the row is
+#: An UPDATE has locked its row, so it can compare the row's timestamp with the clock's without another query. If the row is
 #: ahead, it gets one count more, and a random node id, as from ``Clock.now_after``. ``again`` is ``now`` once more.
 _NOW_AFTER: Final = {
     # A bigint has a sign. With its first bit inverted during the addition, it overflows only where a timestamp does.

@@ -141,7 +141,7 @@ def changes(table: Table, since: int) -> Batch:
 
 
 def _lock_waiting(table: Table) -> tuple[list[Any], list[Any]]:
-    """The keys of waiting rows that are now locked, in order, and those of rows that writers have locked.
+    """Lock waiting rows. Returns their keys in order, and the keys of the rows that writers have locked.
 
     The rows are found before they are locked, because a locking read of MySQL has no snapshot. It could skip an event just before
     its commit, and then find the next event of the same writer.
