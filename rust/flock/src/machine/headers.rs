@@ -46,6 +46,20 @@ pub(super) struct LatestHeaders {
     /// Those of unproven senders that have no reply yet, with the time of arrival.
     unproven: VecDeque<(HeaderId, u64)>,
     accepted: VecDeque<(HeaderId, Route)>,
+    /// The latest texts whose signature was checked with the present keys, so that a reply need not check it again.
+    pub(super) verified: VecDeque<(String, Packet)>,
+}
+
+/// The length limit of [`LatestHeaders::verified`]. A server with more open requests checks some signatures twice.
+const MAX_VERIFIED: usize = 32;
+
+impl LatestHeaders {
+    fn add_verified(&mut self, text: &str, packet: Packet) {
+        if self.verified.len() == MAX_VERIFIED {
+            self.verified.pop_front();
+        }
+        self.verified.push_back((text.to_owned(), packet));
+    }
 }
 
 impl Machine {
@@ -67,6 +81,7 @@ impl Machine {
             HeaderRefusal::Refused(refusal) => self.counters.count_refusal(refusal),
             _ => self.counters.own += 1,
         })?;
+        self.headers.add_verified(text, packet);
         let route = self.sender_of(&packet);
         let proof = route.as_ref().map_or(Proof::Missing, |route| self.peers.check(route, &packet));
         if proof == Proof::Replayed {
@@ -91,7 +106,7 @@ impl Machine {
     ///
     /// [`HeaderRefusal`] with the reason. An unproven sender's header can be replied to once.
     pub fn reply_header(&mut self, text: &str, host: &impl Host) -> Result<String, HeaderRefusal> {
-        let (packet, _) = self.open_text(text)?;
+        let packet = self.reopen_text(text)?;
         let id = id_of(&packet);
         if let Some(place) = self.headers.unproven.iter().position(|&(unproven, _)| unproven == id)
             && let Some((_, received_ns)) = self.headers.unproven.remove(place)
@@ -112,7 +127,7 @@ impl Machine {
     ///
     /// [`HeaderRefusal`] with the reason.
     pub fn transit(&self, text: &str) -> Result<Option<Measured>, HeaderRefusal> {
-        let (packet, _) = self.open_text(text)?;
+        let packet = self.reopen_text(text)?;
         let id = id_of(&packet);
         let arrival = self.headers.arrivals.iter().rev().find(|(arrived, _)| *arrived == id);
         let &(_, received_ns) = arrival.ok_or(HeaderRefusal::NotReceived)?;
@@ -142,6 +157,14 @@ impl Machine {
         let bytes = packet::from_text(text, &mut buffer).map_err(HeaderRefusal::Refused)?;
         let (packet, key_id) = self.settings.keyring.open(bytes).map_err(HeaderRefusal::Refused)?;
         if self.is_own(&packet) { Err(HeaderRefusal::Own) } else { Ok((packet, key_id != 0)) }
+    }
+
+    /// The content of a header that was probably accepted lately.
+    fn reopen_text(&self, text: &str) -> Result<Packet, HeaderRefusal> {
+        match self.headers.verified.iter().rev().find(|(verified, _)| verified == text) {
+            Some(&(_, packet)) => Ok(packet),
+            None => self.open_text(text).map(|(packet, _)| packet),
+        }
     }
 
     /// The peer that sent a header, by the nonce that it echoes: only that peer was sent it. The ids in the packet would not do, because

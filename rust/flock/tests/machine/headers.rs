@@ -417,3 +417,18 @@ fn the_first_process_of_an_origin_votes() {
     cluster.run(20.0);
     assert_eq!(shared(&cluster, 0), 0);
 }
+
+/// A reply need not check a signature again, but it still refuses a changed text, and a header whose key was removed meanwhile.
+#[test]
+fn a_reply_needs_a_valid_signature() {
+    let mut cluster = services(149);
+    call(&mut cluster, 0, 1, "server");
+    let request = header(&mut cluster, 0, "server");
+    assert_eq!(accept(&mut cluster, 1, &request), Ok(true));
+    let mut changed = from_text(&request, &mut [0; MAX_SIZE]).unwrap().to_vec();
+    changed[50] ^= 1;
+    assert_eq!(reply(&mut cluster, 1, &to_text(&changed)), Err(HeaderRefusal::Refused(Refusal::Forged)));
+    assert!(reply(&mut cluster, 1, &request).is_ok());
+    cluster.members[1].machine.set_keyring(Keyring::new(&[(77, [7; 32])]).unwrap());
+    assert!(matches!(reply(&mut cluster, 1, &request), Err(HeaderRefusal::Refused(Refusal::UnknownKey { .. }))));
+}

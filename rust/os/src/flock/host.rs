@@ -1,12 +1,13 @@
 //! [`MemberHost`]: what the state machine of a real member reads and uses.
 
+use std::cell::RefCell;
 use std::sync::Arc;
 
 use flocktime_core::{OsSource, TimeSource, Timestamp};
 use flocktime_flock::{Host, OsTime};
 
 use super::config::FlockClock;
-use crate::random::fresh_u64;
+use crate::random::RandomPool;
 
 /// The operating system, or a source that a test provides in its place, and the clock of this process. Locked with the machine.
 pub(super) struct MemberHost {
@@ -20,12 +21,14 @@ pub(super) struct MemberHost {
     pub(super) slept_ns: u64,
     /// Raw and wall time at the start. If `base` fails, time continues from there.
     start: (u64, i64),
+    /// A forked child has no member, so it never uses this.
+    random: RefCell<RandomPool>,
 }
 
 impl MemberHost {
     pub(super) fn new(base: Arc<dyn TimeSource>, wall_ns: i64) -> Self {
         let start = (base.raw_ns(), wall_ns);
-        Self { base, clock: None, error_ns: None, slept_ns: slept_ns(), start }
+        Self { base, clock: None, error_ns: None, slept_ns: slept_ns(), start, random: RefCell::default() }
     }
 }
 
@@ -47,7 +50,7 @@ impl Host for MemberHost {
     ///
     /// If the operating system gives no random numbers: nonces that others can guess would allow forged packets.
     fn random(&self) -> u64 {
-        fresh_u64()
+        self.random.borrow_mut().take()
     }
 
     fn node(&self) -> Option<u64> {
