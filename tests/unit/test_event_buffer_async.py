@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import signal
 from collections.abc import Callable, Coroutine
 from datetime import timedelta
 from typing import Any
@@ -370,3 +371,24 @@ def test_a_closed_loop() -> None:
     coroutine = abandoned.get_coro()
     assert coroutine is not None
     coroutine.close()  # its loop can no longer end it
+
+
+@pytest.mark.skipif(not hasattr(signal, "setitimer"), reason="this platform has no timers that send signals")
+def test_a_signal_handler_wakes_a_sleeping_loop() -> None:
+    """The handler runs in the thread of the loop, which sleeps nevertheless and needs a system call to wake up."""
+    buffer = EventBuffer(1)
+
+    async def main() -> Any:
+        waiting = asyncio.create_task(buffer.pop_async())
+        await asyncio.sleep(0)
+        signal.setitimer(signal.ITIMER_REAL, 0.01)
+        timeout = asyncio.get_running_loop().call_later(TIMEOUT_S, waiting.cancel)
+        event = await waiting
+        assert asyncio.get_running_loop().time() < timeout.when()
+        return event[1]
+
+    before = signal.signal(signal.SIGALRM, lambda *_: buffer.push("alarm"))
+    try:
+        assert asyncio.run(main()) == "alarm"
+    finally:
+        signal.signal(signal.SIGALRM, before)
