@@ -16,10 +16,18 @@ from functools import cache
 from typing import Any, Final
 
 from flocktime import Timestamp
-from flocktime.integrations._records import TimestampText, keep_message, stamp
+from flocktime.integrations._records import FIELD, TimestampText, stamp
 
 #: How long a reader waits at most. In a forked child, the thread that formats the text may not exist.
 _WAIT_S: Final = 5.0
+
+
+class _Provisional(TimestampText):
+    """The text of a provisional timestamp."""
+
+    __slots__ = ("lines",)
+    #: What was formatted with it; ``None`` once it has been replaced.
+    lines: list[tuple[logging.LogRecord, str]] | None
 
 
 class Draft:
@@ -35,19 +43,18 @@ class Draft:
 
     def __init__(self, source: logging.LogRecord, handler: Any, early: bool) -> None:
         self.lock = threading.RLock()
-        self._source, self._handler, self._begun = source, handler, False
-        keep_message(source)
-        self._provisional: TimestampText | None = None
+        self._handler, self._begun = handler, False
+        self._source = _keeping_its_message(source)
+        self._provisional: _Provisional | None = None
         if early:
-            self._provisional = provisional = vars(source)["flocktime"]
-            provisional.lines = []
-        self.record: Any = handler.prepare(source) if early else copy.copy(source)
-        self._kind = type(self.record)
+            self._provisional = vars(source)[FIELD] = _Provisional(vars(source)[FIELD])
+            self._provisional.lines = []
+        self.record: Any = handler.prepare(self._source) if early else self._source
         if isinstance(self.record, logging.LogRecord):
+            attributes = {**vars(self.record), "_draft": self}
             if not early:  # readable, should the formatter fail
-                self.record.msg, self.record.args = source.getMessage(), None
-            vars(self.record)["_draft"] = self
-            self.record.__class__ = _waiting(self._kind)  # type: ignore[arg-type]  # classes are hashable
+                attributes["msg"], attributes["args"] = self._source.getMessage(), None
+            self.record = _as_instance_of(_waiting(_original(self.record)), self.record, attributes)
 
     def finish(self, timestamp: Timestamp | None) -> None:
         """Format the text. Only the first call does."""
@@ -60,12 +67,11 @@ class Draft:
             if self._provisional is None:
                 attributes.update(vars(self._handler.prepare(self._source)))
             else:
-                self._correct(attributes, self._provisional, vars(self._source)["flocktime"])
+                self._correct(attributes, self._provisional, vars(self._source)[FIELD])
         finally:
             del attributes["_draft"]
-            self.record.__class__ = self._kind
 
-    def _correct(self, attributes: dict[str, Any], provisional: TimestampText, final: TimestampText) -> None:
+    def _correct(self, attributes: dict[str, Any], provisional: _Provisional, final: TimestampText) -> None:
         """Replace the provisional timestamp in the attributes of the prepared record."""
         lines, provisional.lines = provisional.lines or [], None
         for record, line in lines:  # a format may show only a part of the timestamp
@@ -74,11 +80,12 @@ class Draft:
             for name in ("msg", "message"):
                 if type(attributes.get(name)) is str:
                     attributes[name] = attributes[name].replace(line, correct)
-        digits, final_digits = provisional.timestamp.to_hex(), final.timestamp.to_hex()
+        timestamp = provisional.timestamp
+        digits, final_digits = timestamp.to_hex(), final.timestamp.to_hex()
         for name, value in attributes.copy().items():
-            if value is provisional:
+            if isinstance(value, TimestampText) and value == provisional:
                 attributes[name] = final
-            elif value is provisional.timestamp:
+            elif isinstance(value, Timestamp) and value == timestamp:
                 attributes[name] = final.timestamp
             elif type(value) is str:
                 attributes[name] = value.replace(provisional, str(final)).replace(digits, final_digits)
@@ -86,13 +93,62 @@ class Draft:
 
 def formatted(handler: logging.Handler, record: logging.LogRecord) -> str:
     """``Handler.format``. If the timestamp of the record is provisional, the draft can format the line again later."""
-    text = getattr(record, "__dict__", {}).get("flocktime")
-    if not isinstance(text, TimestampText) or text.lines is None:
+    text = getattr(record, "__dict__", {}).get(FIELD)
+    if not isinstance(text, _Provisional) or text.lines is None:
         return logging.Handler.format(handler, record)
     before = copy.copy(record)  # a formatter may change the record
     line = logging.Handler.format(handler, record)
     text.lines.append((before, line))
     return line
+
+
+def _keeping_its_message(source: logging.LogRecord) -> logging.LogRecord:
+    """A view of a record that has formatted its message already, because formatting the arguments may query a database."""
+    view = _as_instance_of(_keeping(_original(source)), source, vars(source))
+    view._kept = source.msg, source.args, source.getMessage()
+    return view  # type: ignore[no-any-return]
+
+
+def _as_instance_of(kind: Any, record: logging.LogRecord, attributes: dict[str, Any]) -> Any:
+    """A record of another class with these attributes. Assigning ``__class__`` would stop all threads of free-threaded Python."""
+    other = kind.__new__(kind)
+    other.__dict__ = attributes
+    for name, value in _slots(record).items():
+        setattr(other, name, value)
+    return other
+
+
+def _slots(record: logging.LogRecord) -> dict[str, Any]:
+    """The attributes that a subclass of the program stores outside ``vars(record)``."""
+    state = object.__getstate__(record)
+    slots = state[1] if isinstance(state, tuple) else {}
+    return {name: value for name, value in slots.items() if name != "_kept"}
+
+
+def _original(record: logging.LogRecord) -> Any:
+    """The class that the program has given a record."""
+    return getattr(type(record), "_original", type(record))
+
+
+def _subclass(kind: Any, members: dict[str, Any]) -> Any:
+    """A subclass whose records are copied and pickled as records of ``kind``."""
+
+    def reduce(self: logging.LogRecord, _protocol: int) -> Any:
+        return object.__new__, (kind,), _as_instance_of(kind, self, vars(self)).__getstate__()
+
+    return type(kind.__name__, (kind,), {"__slots__": (), "_original": kind, "__reduce_ex__": reduce, **members})
+
+
+@cache
+def _keeping(kind: Any) -> Any:
+    """A subclass whose records return the message in ``_kept``."""
+
+    def get_message(self: Any) -> Any:
+        msg, args, message = self._kept
+        # A formatter that hides passwords sets others.
+        return message if msg is self.msg and args is self.args else kind.getMessage(self)
+
+    return _subclass(kind, {"__slots__": ("_kept",), "getMessage": get_message})
 
 
 @cache
@@ -105,4 +161,4 @@ def _waiting(kind: Any) -> Any:
             draft.lock.release()
         return kind.__getattribute__(self, name)
 
-    return type(kind.__name__, (kind,), {"__slots__": (), "__getattribute__": read})
+    return _subclass(kind, {"__getattribute__": read})
