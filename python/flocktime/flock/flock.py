@@ -288,8 +288,8 @@ class Flock(Single):
             FlockError: the flock is closed, has failed, or is the copy in a forked child.
             TypeError: the name is not text.
         """
-        checked_str("to", to)
-        text("to", to)
+        if not (isinstance(to, str) and to.isascii()):
+            text("to", checked_str("to", to))
         return self._member.header(to)
 
     def receive(self, header: str | bytes) -> Timestamp:
@@ -426,5 +426,5 @@ def _is_confirmed(status: FlockStatus) -> bool:
 
 def _ascii(header: str | bytes) -> str:
     """The header, or an empty one if it is not ASCII: the member then counts and refuses it as malformed."""
-    text = header_text(header)
+    text = header if isinstance(header, str) else header_text(header)
     return text if text.isascii() else ""

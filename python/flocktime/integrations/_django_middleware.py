@@ -14,14 +14,13 @@ from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse
 from django.utils.module_loading import import_string
 
-from flocktime.integrations._carriers import FLOCK_HEADER, HEADER, clock_and_flock
-from flocktime.integrations._servers import UNAVAILABLE, accept_request
-from flocktime.integrations.headers import Received, inject
+from flocktime.integrations._carriers import clock_and_flock
+from flocktime.integrations._sending import inject_http
+from flocktime.integrations._servers import UNAVAILABLE, accept_request, headers_of_environ
+from flocktime.integrations.headers import Received
 
 if TYPE_CHECKING:
     from flocktime import Clock, Flock
-
-_KEYS = (("HTTP_FLOCKTIME", HEADER), ("HTTP_FLOCKTIME_FLOCK", FLOCK_HEADER))
 
 
 class FlocktimeMiddleware:
@@ -71,13 +70,13 @@ class FlocktimeMiddleware:
         if received is None:
             received = getattr(request, "scope", {}).get("flocktime")
         if received is None:
-            headers = [(name, meta[key]) for key, name in _KEYS if key in meta]
-            received = accept_request(self._clock, headers, meta.get("REMOTE_ADDR"))
+            received = accept_request(self._clock, headers_of_environ(meta), meta.get("REMOTE_ADDR"))
         meta["flocktime.received"] = received
         return received
 
     def _with_timestamp(self, response: Any, received: Received) -> Any:
-        inject(self._clock, response.headers, reply_to=received)
+        clock, flock = clock_and_flock(self._clock)
+        inject_http(clock, flock, response.headers, None, received)
         return response
 
 

@@ -8,13 +8,15 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import LeaseExpired, NotReady
 from flocktime._common.errors import clean
-from flocktime.integrations.headers import Received, extract
+from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, extract
 from flocktime.integrations.refusals import is_new
 
 if TYPE_CHECKING:
+    from collections.abc import Mapping
+
     from flocktime import Clock, Flock
 
-__all__ = ["UNAVAILABLE", "accept_request", "check_interface"]
+__all__ = ["UNAVAILABLE", "accept_request", "check_interface", "headers_of_environ"]
 
 #: The headers of such an answer with HTTP. The client may try again after a second.
 UNAVAILABLE: Final = (("retry-after", "1"), ("content-type", "text/plain"), ("content-length", "0"))
@@ -38,6 +40,16 @@ def check_interface(app: Any, interface: str) -> None:
             f"this middleware is for {interface.upper()}, but the application is for {other.upper()}. "
             f"Import FlocktimeMiddleware from flocktime.integrations.{other}"
         )
+
+
+def headers_of_environ(environ: Mapping[str, Any]) -> dict[str, Any]:
+    """Return our headers from a WSGI environ. The server has joined the values of a repeated header with commas."""
+    headers = {}
+    if "HTTP_FLOCKTIME" in environ:
+        headers[HEADER] = environ["HTTP_FLOCKTIME"]
+    if "HTTP_FLOCKTIME_FLOCK" in environ:
+        headers[FLOCK_HEADER] = environ["HTTP_FLOCKTIME_FLOCK"]
+    return headers
 
 
 def accept_request(

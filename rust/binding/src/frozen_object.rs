@@ -1,0 +1,46 @@
+//! Creates objects of frozen Python classes, `uuid.UUID` and `Received`, without running their `__init__`.
+//!
+//! Such an `__init__` calls `object.__setattr__` for each field, which takes longer than everything else in `to_uuid` and `extract`.
+//! `PyO3` has no safe function for `object.__new__` and `object.__setattr__`. DESIGN.md has the cost of calling them as Python
+//! objects, under "Frozen objects are filled without their `__init__`".
+#![allow(unsafe_code, reason = "see above")]
+
+use pyo3::exceptions::PyTypeError;
+use pyo3::ffi;
+use pyo3::prelude::*;
+use pyo3::types::{PyTuple, PyType};
+
+use crate::lazy_object::interned;
+
+/// ``kind(*values)`` for a frozen dataclass without ``__post_init__``, given a value for each field.
+#[pyfunction]
+#[pyo3(signature = (kind, values, /))]
+pub(crate) fn new_frozen<'py>(kind: &Bound<'py, PyType>, values: &Bound<'py, PyTuple>) -> PyResult<Bound<'py, PyAny>> {
+    let fields = kind.getattr(interned!(kind.py(), "__match_args__")?)?.cast_into::<PyTuple>()?;
+    if fields.len() != values.len() {
+        return Err(PyTypeError::new_err("each field needs a value"));
+    }
+    let object = new_empty(kind)?;
+    for (name, value) in fields.as_slice().iter().zip(values.as_slice()) {
+        set_field(&object, name, value)?;
+    }
+    Ok(object)
+}
+
+/// `kind.__new__(kind)`.
+pub(crate) fn new_empty<'py>(kind: &Bound<'py, PyType>) -> PyResult<Bound<'py, PyAny>> {
+    let (py, class) = (kind.py(), kind.as_type_ptr());
+    // SAFETY: the type is alive, and `py` proves that this thread holds the interpreter. `tp_new` takes a tuple and optional keywords,
+    // and returns a new reference, or null with an exception.
+    unsafe {
+        let new = (*class).tp_new.ok_or_else(|| PyTypeError::new_err("this class has no instances"))?;
+        Bound::from_owned_ptr_or_err(py, new(class, PyTuple::empty(py).as_ptr(), std::ptr::null_mut()))
+    }
+}
+
+/// `object.__setattr__(object, name, value)`.
+pub(crate) fn set_field(object: &Bound<'_, PyAny>, name: &Bound<'_, PyAny>, value: &Bound<'_, PyAny>) -> PyResult<()> {
+    // SAFETY: all three objects are alive, and the function checks their types.
+    let result = unsafe { ffi::PyObject_GenericSetAttr(object.as_ptr(), name.as_ptr(), value.as_ptr()) };
+    if result == 0 { Ok(()) } else { Err(PyErr::fetch(object.py())) }
+}

@@ -1,0 +1,143 @@
+//! Shortcuts for the headers of ordinary messages.
+//!
+//! Each shortcut does what a function of `flocktime.integrations._carriers` does, or changes nothing and returns `None`. The caller
+//! then uses that function, which defines the rules. `tests/parity/test_headers.py` compares them on random headers.
+
+use flocktime_core::Timestamp;
+use pyo3::prelude::*;
+use pyo3::sync::critical_section::with_critical_section;
+use pyo3::types::{PyBytes, PyDict, PyList, PyString, PyTuple};
+
+use crate::stamp_object::stamp;
+use crate::timestamp::PyTimestamp;
+
+/// A message with more headers is not ordinary. This is below `MAX_HEADERS`, so that only Python applies that limit.
+const MAX_ORDINARY: usize = 200;
+
+/// The timestamp and the flock's header of a message. Each is `None` if it is absent.
+type Read<'py> = (Option<Bound<'py, PyTimestamp>>, Option<Bound<'py, PyString>>);
+/// `flocktime.integrations._carriers.Form`.
+type Form = (bool, bool, bool);
+
+/// ``read_headers`` for ordinary headers with a valid timestamp, or with none. ``None`` for all others.
+#[pyfunction]
+#[pyo3(signature = (headers, /))]
+pub(crate) fn read_ordinary<'py>(headers: &Bound<'py, PyAny>) -> Option<Read<'py>> {
+    let py = headers.py();
+    let found = with_critical_section(headers, || Found::search(headers))?;
+    let sent = match &found.plain {
+        Some(header) => Some(stamp(py, Timestamp::from_hex_digits(content(&header.value)?)?)),
+        None => None,
+    };
+    let signed = match &found.signed {
+        Some(header) => Some(ascii_text(&header.value)?),
+        None => None,
+    };
+    Some((sent, signed))
+}
+
+/// ``remove_headers`` for a ``dict`` or ``list`` of ordinary headers. ``None`` for all others.
+#[pyfunction]
+#[pyo3(signature = (headers, /))]
+pub(crate) fn remove_ordinary(headers: &Bound<'_, PyAny>) -> PyResult<Option<Form>> {
+    if headers.is_exact_instance_of::<PyTuple>() {
+        return Ok(None);
+    }
+    let is_mapping = headers.is_exact_instance_of::<PyDict>();
+    with_critical_section(headers, || {
+        let Some(found) = Found::search(headers) else { return Ok(None) };
+        let mut own = [&found.plain, &found.signed].map(Option::as_ref);
+        if own[0].map(|header| header.index) < own[1].map(|header| header.index) {
+            own.reverse(); // The later header goes first, so that the index of the earlier one stays valid.
+        }
+        for header in own.into_iter().flatten() {
+            if is_mapping {
+                headers.del_item(&header.name)?;
+            } else {
+                headers.del_item(header.index)?;
+            }
+        }
+        Ok(Some((is_mapping, found.has_byte_names, found.has_byte_values)))
+    })
+}
+
+struct Header<'py> {
+    index: usize,
+    name: Bound<'py, PyAny>,
+    value: Bound<'py, PyAny>,
+}
+
+/// Our two headers in a message, and the types of its first header.
+#[derive(Default)]
+struct Found<'py> {
+    plain: Option<Header<'py>>,
+    signed: Option<Header<'py>>,
+    has_byte_names: bool,
+    has_byte_values: bool,
+}
+
+impl<'py> Found<'py> {
+    /// `None` unless the headers are ordinary: a `dict`, or a `list` or `tuple` of tuples, with each of ours at most once.
+    ///
+    /// Subclasses of these containers may override anything, and iterators would be consumed, so both are left to Python.
+    fn search(headers: &Bound<'py, PyAny>) -> Option<Self> {
+        let mut found = Self::default();
+        if headers.is_exact_instance_of::<PyDict>() {
+            for (index, (name, value)) in headers.cast::<PyDict>().ok()?.iter().enumerate() {
+                found.add(index, &name, &value)?;
+            }
+        } else if headers.is_exact_instance_of::<PyList>() {
+            for (index, pair) in headers.cast::<PyList>().ok()?.iter().enumerate() {
+                found.add_pair(index, &pair)?;
+            }
+        } else {
+            for (index, pair) in headers.cast_exact::<PyTuple>().ok()?.as_slice().iter().enumerate() {
+                found.add_pair(index, pair)?;
+            }
+        }
+        Some(found)
+    }
+
+    /// A pair may be a named tuple, as in gRPC.
+    fn add_pair(&mut self, index: usize, pair: &Bound<'py, PyAny>) -> Option<()> {
+        let [name, value] = pair.cast::<PyTuple>().ok()?.as_slice() else { return None };
+        self.add(index, name, value)
+    }
+
+    #[inline]
+    fn add(&mut self, index: usize, name: &Bound<'py, PyAny>, value: &Bound<'py, PyAny>) -> Option<()> {
+        if index == MAX_ORDINARY {
+            return None;
+        }
+        if index == 0 {
+            self.has_byte_names = name.is_instance_of::<PyBytes>();
+            self.has_byte_values = value.is_none() || value.is_instance_of::<PyBytes>();
+        }
+        let place = match content(name)? {
+            text if text.eq_ignore_ascii_case(b"flocktime") => &mut self.plain,
+            text if text.eq_ignore_ascii_case(b"flocktime-flock") => &mut self.signed,
+            // Python's `lower` turns the Kelvin sign into "k", so such a name may be ours.
+            text @ [b'f' | b'F', ..] if !text.is_ascii() => return None,
+            _ => return Some(()),
+        };
+        let earlier = place.replace(Header { index, name: name.clone(), value: value.clone() });
+        earlier.is_none().then_some(())
+    }
+}
+
+/// The content of a `bytes` or `str`, without a copy. `None` for any other type, including their subclasses.
+#[inline]
+fn content<'a>(text: &'a Bound<'_, PyAny>) -> Option<&'a [u8]> {
+    if text.is_exact_instance_of::<PyBytes>() {
+        return Some(text.cast_exact::<PyBytes>().ok()?.as_bytes());
+    }
+    Some(text.cast_exact::<PyString>().ok()?.to_str().ok()?.as_bytes())
+}
+
+fn ascii_text<'py>(value: &Bound<'py, PyAny>) -> Option<Bound<'py, PyString>> {
+    let text = content(value).filter(|text| text.is_ascii())?;
+    match value.cast_exact::<PyString>() {
+        Ok(same) => Some(same.clone()),
+        Err(_) => PyString::from_bytes(value.py(), text).ok(),
+    }
+}
