@@ -32,7 +32,7 @@ def test_json(capsys: pytest.CaptureFixture[str]) -> None:
         operations.setdefault(result["owner"], []).append(result["operation"])
     assert operations[bench.FLOCKTIME] == list(bench.OPERATIONS)
     if BACKEND != "pure":
-        assert operations[bench.PURE] == list(bench.OPERATIONS)
+        assert operations[bench.PURE] == [name for name in bench.OPERATIONS if name != "request"]
         assert operations[bench.ON_PAGE] == ["now", "update", "now_many"]
 
 

@@ -18,8 +18,9 @@ from flocktime._common.former import add_keys
 from flocktime.cli import timer
 from flocktime.cli.console import number, progress_bar, require, whole, wide_console
 from flocktime.cli.timer import Measurement, Spread, Subject
+from flocktime.integrations.headers import extract, inject
 
-DESCRIPTION: Final = "Compare the speed of the clock with time.time_ns() and with the pure-Python backend."
+DESCRIPTION: Final = "Measure what a timestamp and a request cost, beside time.time_ns() and the pure-Python backend."
 
 FLOCKTIME, ON_PAGE, PURE = "flocktime", "flocktime, host page", "pure Python"
 #: Timestamps of one call of ``now_many``.
@@ -28,6 +29,7 @@ BATCH: Final = 1000
 OPERATIONS: Final = {
     "now": "clock.now()",
     "update": "clock.update(ts)",
+    "request": "a request: extract and inject",
     "less": "a < b",
     "equal": "a == b",
     "hash": "hash(ts)",
@@ -54,7 +56,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 def run(options: argparse.Namespace) -> int:
     if not options.json:
         require("rich")
-    subjects = [TIME_NS, *of_backend(FLOCKTIME, _backend)]
+    subjects = [TIME_NS, *of_backend(FLOCKTIME, _backend), of_request()]
     with (
         tempfile.TemporaryDirectory(prefix="flocktime-bench-") as folder,
         progress_bar("blocks", options.blocks, wanted=not options.json) as report,
@@ -82,6 +84,18 @@ def of_backend(owner: str, backend: Any) -> list[Subject]:
         Subject("push_and_pop", owner, timer.push_and_pop, (buffer.push, buffer.pop, None)),
         Subject("correction", owner, timer.call_with, (backend.correction, VOTES)),
     ]
+
+
+def of_request() -> Subject:
+    """What a server does for each request: it reads the timestamp among ten other headers, and adds one to the response."""
+    clock = Clock()
+    request = {f"x-header-{number}": "some value" for number in range(10)}
+    inject(Clock(), request)
+
+    def answer() -> None:
+        inject(clock, {"content-type": "text/plain"}, reply_to=extract(clock, request))
+
+    return Subject("request", FLOCKTIME, timer.call, (answer,))
 
 
 def of_clock(owner: str, clock_type: Callable[[], Any], remote: Any = None) -> list[Subject]:
@@ -194,6 +208,8 @@ def _print(data: dict[str, Any]) -> None:
             _short(result["times_flocktime"]["median"]),
         )
     console.print(table)
+    request_ns = next(result["ns"]["median"] for result in data["results"] if result["operation"] == "request")
+    console.print(f"A request's headers add {request_ns / 1e6:.2%} to a handler that takes 1 ms.")
 
 
 def _short(value: float) -> str:

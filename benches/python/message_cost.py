@@ -1,0 +1,255 @@
+"""The CPU time that flocktime adds to a message, beside packages that do the same kind of work.
+
+Each call runs in interleaved blocks with its baseline, which is the same call without the library, and the difference counts.
+Messages have ten other headers. Hooks and middlewares are called without a network.
+
+Takes 15 s. Needs opentelemetry-api, asgi-correlation-id, uuid-utils, whenever, requests.
+"""
+
+from __future__ import annotations
+
+import asyncio
+import sys
+from contextlib import ExitStack
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any
+
+import requests
+import uuid_utils
+import whenever
+from asgi_correlation_id import CorrelationIdMiddleware
+from benches.common import timing
+from benches.common.command import run
+from benches.common.figures import Table
+from benches.common.timing import Spread, Subject
+from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+
+from flocktime import BACKEND, Clock, EventBuffer, Flock
+from flocktime.flock import new_key
+from flocktime.integrations import asgi, wsgi
+from flocktime.integrations.headers import extract, inject
+from flocktime.integrations.requests import FlocktimeAdapter
+
+if TYPE_CHECKING:
+    from collections.abc import Callable, Iterable, Iterator, Sequence
+
+    Call = Callable[[], object]
+    #: The functions of a queue that put an item and wait for one.
+    Ends = tuple[Callable[[None], object], Callable[[], Any]]
+
+__all__ = ["measure"]
+
+OTHERS = {f"x-header-{number}": "some value" for number in range(10)}
+TRACEPARENT = f"00-{'12' * 16}-{'34' * 8}-01"
+BUDGET_S = 15.0
+
+
+def _nothing() -> None:
+    pass
+
+
+@dataclass(frozen=True)
+class Row:
+    """A call of flocktime, the call of a peer, and the work that both contain anyway.
+
+    Attributes:
+        most: the limit for the ratio of both added times, on the compiled backend.
+        loop: times a call.
+    """
+
+    name: str
+    ours: Any
+    peer_name: str
+    peer: Any
+    baseline: Any = _nothing
+    most: float | None = None
+    loop: Callable[..., int] = timing.call
+
+
+def measure(*, seed: int, blocks: int) -> Table:
+    """Measure the added time of each row, and its ratio to the peer's added time."""
+    table = Table("message_cost", "time added to a message", {"backend": BACKEND, "blocks": blocks, "seed": seed})
+    with ExitStack() as stack:
+        rows = [*_headers(stack), *_middlewares(), _requests_adapter(), *_conversions(), _waiting()]
+        subjects = [
+            [Subject(row.name, "", row.loop, (call,)) for call in (row.ours, row.peer, row.baseline)] for row in rows
+        ]
+        measured = timing.measure(
+            [one for three in subjects for one in three], blocks=blocks, budget_s=BUDGET_S, seed=seed
+        )
+    for row, (ours, peer, baseline) in zip(rows, subjects, strict=True):
+        our_ns, peer_ns = (_added_ns(measured, subject, baseline) for subject in (ours, peer))
+        table.add(row.name, our_ns, "ns")
+        table.add(f"  relative to {row.peer_name}", our_ns / peer_ns, most=row.most if BACKEND == "compiled" else None)
+    table.remarks.append(f"loops of {measured.loop_s * 1e3:.2f} ms, {timing.TIMED_BY}")
+    return table
+
+
+def _added_ns(measured: timing.Measurement, subject: Subject, baseline: Subject) -> float:
+    pairs = zip(measured.samples[subject], measured.samples[baseline], strict=True)
+    return Spread.of([with_it - without for with_it, without in pairs]).median
+
+
+def _message() -> dict[str, str]:
+    return {**OTHERS, "flocktime": Clock().now().to_hex()}
+
+
+def _headers(stack: ExitStack) -> Iterator[Row]:
+    clock, message = Clock(), _message()
+    clock.now()  # a clock that may still join another epoch is slightly slower
+    w3c, traced = TraceContextTextMapPropagator(), {**OTHERS, "traceparent": TRACEPARENT}
+    context = w3c.extract(traced)
+    yield Row("extract", lambda: extract(clock, message), "traceparent", lambda: w3c.extract(traced), most=0.3)
+    for name, ours, theirs, most in (("inject", OTHERS, OTHERS, 0.5), ("inject, replacing", message, traced, None)):
+        yield Row(
+            name,
+            lambda ours=ours: inject(clock, ours.copy()),
+            "traceparent",
+            lambda theirs=theirs: w3c.inject(theirs.copy(), context),
+            lambda ours=ours: ours.copy(),
+            most,
+        )
+
+    def call(client: Any, server: Any) -> None:
+        request, response = OTHERS.copy(), OTHERS.copy()
+        inject(client, request, to="server")
+        inject(server, response, reply_to=extract(server, request))
+        extract(client, response)
+
+    def traced_call() -> None:
+        request, response = OTHERS.copy(), OTHERS.copy()
+        w3c.inject(request, context)
+        w3c.inject(response, w3c.extract(request))
+        w3c.extract(response)
+
+    def copies() -> object:
+        return OTHERS.copy(), OTHERS.copy()
+
+    other = Clock()
+    yield Row("a call, there and back", lambda: call(clock, other), "traceparent", traced_call, copies)
+    if BACKEND == "compiled":
+        key = new_key(1)
+        client, server = (stack.enter_context(Flock(name=name, key=key)) for name in ("client", "server"))
+        yield Row("a signed call between flocks", lambda: call(client, server), "traceparent", traced_call, copies)
+
+
+def _middlewares() -> Iterator[Row]:
+    async def asgi_app(_scope: Any, _receive: Any, send: Any) -> None:
+        await send({"type": "http.response.start", "status": 200, "headers": [(b"content-type", b"text/plain")]})
+        await send({"type": "http.response.body", "body": b""})
+
+    async def send(_message: Any) -> None:
+        pass
+
+    def asgi_call(app: Any, own: dict[str, str]) -> Call:
+        """A request without an event loop, which would add its own time and noise."""
+        headers = [(name.encode(), value.encode()) for name, value in own.items()]
+
+        def call() -> None:
+            try:
+                app({"type": "http", "headers": headers}, None, send).send(None)
+            except StopIteration:
+                return
+            raise RuntimeError("the application waits")
+
+        return call
+
+    ours, bare = asgi_call(asgi.FlocktimeMiddleware(asgi_app, Clock()), _message()), asgi_call(asgi_app, OTHERS)
+    peer, with_id = CorrelationIdMiddleware(asgi_app), {**OTHERS, "x-request-id": uuid_utils.uuid4().hex}
+    yield Row(
+        "ASGI middleware", ours, "asgi-correlation-id, which creates an id", asgi_call(peer, _message()), bare, 0.5
+    )
+    yield Row("ASGI middleware", ours, "asgi-correlation-id, which receives an id", asgi_call(peer, with_id), bare)
+
+    def wsgi_app(_environ: Any, start_response: Any) -> list[bytes]:
+        start_response("200 OK", [("Content-Type", "text/plain")])
+        return [b""]
+
+    def start_response(_status: str, _headers: Any) -> None:
+        pass
+
+    environ = {f"HTTP_{name.upper().replace('-', '_')}": value for name, value in _message().items()}
+    wrapped, w3c = wsgi.FlocktimeMiddleware(wsgi_app, Clock()), TraceContextTextMapPropagator()
+    traced = {"traceparent": TRACEPARENT}
+    yield Row(
+        "WSGI middleware",
+        lambda: wrapped(environ, start_response),
+        "reading traceparent",
+        lambda: (w3c.extract(traced), wsgi_app(environ, start_response)),
+        lambda: wsgi_app(environ, start_response),
+    )
+
+
+def _requests_adapter() -> Row:
+    response = requests.Response()
+    response.headers.update(_message())
+
+    class Answering(requests.adapters.BaseAdapter):
+        def send(self, *_: Any, **__: Any) -> requests.Response:
+            return response
+
+    request = requests.Session().prepare_request(requests.Request("GET", "http://127.0.0.1/"))  # never sent
+    bare, w3c = Answering(), TraceContextTextMapPropagator()
+    ours, context = FlocktimeAdapter(bare, Clock()), w3c.extract({"traceparent": TRACEPARENT})
+
+    def traced() -> None:
+        copy = request.copy()
+        w3c.inject(copy.headers, context)
+        bare.send(copy)
+
+    return Row(
+        "requests adapter", lambda: ours.send(request), "sending traceparent", traced, lambda: bare.send(request)
+    )
+
+
+def _conversions() -> Iterator[Row]:
+    clock, instant = Clock(), whenever.Instant.now()
+    timestamp = clock.now()
+    uuid7 = uuid_utils.uuid7
+    yield Row("now().to_uuid()", lambda: clock.now().to_uuid(), "uuid_utils.uuid7()", lambda: uuid7(), most=1.1)  # noqa: PLW0108
+    yield Row("str(ts)", lambda: str(timestamp), "str of a whenever.Instant", lambda: str(instant), most=1.25)
+
+
+def _waiting() -> Row:
+    def buffer() -> Ends:
+        made = EventBuffer(16)
+        return made.push, made.pop_async
+
+    def queue() -> Ends:
+        made = asyncio.Queue[None](16)
+        return made.put_nowait, made.get
+
+    def task_switch() -> Ends:
+        return lambda _: None, lambda: asyncio.sleep(0)
+
+    return Row("pop_async that waits", buffer, "asyncio.Queue", queue, task_switch, loop=_hand_over)
+
+
+def _hand_over(steps: Iterable[object], make: Callable[[], Ends]) -> int:
+    """Time a task that puts one item after another, each while a second task waits for it."""
+    put, get = make()
+    count = len(list(steps))
+
+    async def consume() -> None:
+        for _ in range(count):
+            await get()
+
+    async def produce() -> int:
+        consumer = asyncio.create_task(consume())
+        start = timing.clock_ns()
+        for _ in range(count):
+            await asyncio.sleep(0)
+            put(None)
+        await consumer
+        return timing.clock_ns() - start
+
+    return asyncio.run(produce())
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Measure and print all rows. Returns the exit code."""
+    return run("message_cost", __doc__, measure, arguments, blocks=150, seed=1)
+
+
+if __name__ == "__main__":
+    sys.exit(main())
