@@ -1,0 +1,3 @@
+module flocktime
+
+go 1.22
