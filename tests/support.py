@@ -107,6 +107,7 @@ class Interrupter:
     """A trace function that interrupts a part of the package once, at a point where the interpreter runs signal handlers.
 
     They are the beginnings of functions, jumps back, and the ends of calls, but not of those of functions in Python.
+    A ``part`` such as ``"/asyncio/"`` is a folder outside the package.
 
     Attributes:
         left: how many such points are before that one; then -1.
@@ -114,7 +115,7 @@ class Interrupter:
 
     def __init__(self, part: str, left: int, interrupt: Callable[[], None]) -> None:
         self.left = left
-        self._folder, self._interrupt = f"/flocktime/{part}/", interrupt
+        self._folder, self._interrupt = part if part.startswith("/") else f"/flocktime/{part}/", interrupt
         self._before: dict[FrameType, str] = {}
         self._was_python = False
 

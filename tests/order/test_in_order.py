@@ -271,7 +271,7 @@ def test_swapped_neighbours_move_few_others(monkeypatch: pytest.MonkeyPatch) -> 
     waiting.take(0, [swapped], now=0)
     assert len(examined) < 100
     waiting.release_all()
-    assert [event.event for event in waiting.ready] == list(range(5_000))
+    assert [event.event for event in waiting.released()] == list(range(5_000))
 
 
 def test_close_returns_what_was_read() -> None:

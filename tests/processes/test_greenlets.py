@@ -80,3 +80,54 @@ def test_other_greenlets_run_during_a_wait(wait: str) -> None:
     program = PROGRAM + WAITS[wait]
     run = subprocess.run([sys.executable, "-c", program], env=environment(), capture_output=True, timeout=TIMEOUT_S)
     assert (run.returncode, run.stderr.decode()) == (0, "")
+
+
+IMPORTED_FIRST = """
+import logging, os, threading
+from flocktime import Clock, EventBuffer
+from flocktime.integrations.logging import EventBufferHandler, TimestampHandler
+from flocktime.order import Progress, VersionVector, in_order
+
+class Slow(logging.Handler):
+    def emit(self, record):
+        gevent.sleep(0)
+        written.append(record.getMessage())
+
+written, clock, buffer, progress = [], Clock(), EventBuffer(1), Progress()
+logger = logging.Logger("shop")
+logger.addHandler(EventBufferHandler(EventBuffer(2, overflow="block"), [Slow()]))
+if os.fork():  # as gunicorn does with --preload
+    os._exit(os.waitstatus_to_exitcode(os.wait()[1]))
+
+from gevent import monkey
+monkey.patch_all()
+import gevent
+"""
+LATE_WAITS = {
+    "log records": """
+gevent.joinall([gevent.spawn(logger.warning, "%d", number) for number in range(9)], raise_error=True)
+logger.handlers[0].flush()
+assert sorted(written) == list("012345678"), written""",
+    "an event buffer": """
+gevent.spawn_later(0.01, buffer.push, "event")
+assert buffer.pop()[1] == "event"
+""",
+    "in_order": """
+def feed():
+    for number in range(9):
+        gevent.sleep(0.001)
+        yield clock.now(), number
+assert [each.event for each in in_order(feed(), max_items=2)] == list(range(9))""",
+    "Progress": """
+gevent.spawn_later(0.01, progress.advance, "orders", 1)
+progress.wait_until(VersionVector({"orders": 1}), None)""",
+}
+
+
+@pytest.mark.parametrize("wait", LATE_WAITS)
+def test_gevent_may_patch_after_the_import(wait: str) -> None:
+    """A wait lets the greenlet run that ends it."""
+    pytest.importorskip("gevent", reason="gevent is not installed")
+    command = [sys.executable, "-W", "ignore", "-c", IMPORTED_FIRST + LATE_WAITS[wait]]
+    run = subprocess.run(command, env=environment(), capture_output=True, timeout=TIMEOUT_S)
+    assert (run.returncode, run.stderr.decode()) == (0, "")

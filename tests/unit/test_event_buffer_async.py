@@ -4,7 +4,9 @@ from __future__ import annotations
 
 import asyncio
 import signal
+import sys
 from collections.abc import Callable, Coroutine
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any
 
@@ -13,6 +15,7 @@ import pytest
 from flocktime import EventBuffer, Timestamp
 from flocktime.events import BufferClosed, BufferEmpty, BufferFull
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending
+from tests.support import Interrupter
 
 pytestmark = pytest.mark.processes
 
@@ -392,3 +395,25 @@ def test_a_signal_handler_wakes_a_sleeping_loop() -> None:
         assert asyncio.run(main()) == "alarm"
     finally:
         signal.signal(signal.SIGALRM, before)
+
+
+def test_an_interrupted_push_still_wakes_a_task() -> None:
+    """A signal handler may raise at any step of waking a task of the same loop."""
+
+    def interrupt() -> None:
+        raise TimeoutError
+
+    async def main(steps: int) -> Any:
+        buffer = EventBuffer(2)
+        waiting = asyncio.create_task(buffer.pop_async())
+        await asyncio.sleep(0)
+        sys.settrace(Interrupter("/asyncio/", steps, interrupt))
+        try:
+            with suppress(TimeoutError):
+                buffer.push("event")
+        finally:
+            sys.settrace(None)
+        done, _ = await asyncio.wait([waiting], timeout=TIMEOUT_S)
+        return [task.result()[1] for task in done]
+
+    assert [asyncio.run(main(steps)) for steps in range(20)] == [["event"]] * 20

@@ -3,13 +3,13 @@
 from __future__ import annotations
 
 import os
+import queue
 import threading
 from bisect import bisect_left, insort
 from collections.abc import Callable, Iterable
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
-from queue import Empty, SimpleQueue
 from typing import Any, Final
 from weakref import WeakSet
 
@@ -166,7 +166,7 @@ class Progress:
         deadline = _deadline(timeout)
         if not self.missing(past):
             return
-        wakes: SimpleQueue[None] = SimpleQueue()
+        wakes: queue.SimpleQueue[None] = queue.SimpleQueue()
         wake = partial(wakes.put, None)
         try:
             self._join(wake)
@@ -174,7 +174,7 @@ class Progress:
                 if isinstance(turn, str):
                     self._read_now(turn)
                 else:
-                    with suppress(Empty):
+                    with suppress(queue.Empty):
                         take(wakes, turn)
         finally:
             self._leave(wake, past)
