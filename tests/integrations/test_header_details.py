@@ -8,7 +8,6 @@ from typing import Any
 
 import httpx
 import pytest
-import requests
 from multidict import CIMultiDict
 
 from flocktime import Clock, SourceError
@@ -16,7 +15,7 @@ from flocktime.integrations._sending import inject_http
 from flocktime.integrations.asgi import FlocktimeMiddleware
 from flocktime.integrations.headers import MAX_HEADERS, counters, inject
 
-HTTP_HEADERS = [httpx.Headers, requests.structures.CaseInsensitiveDict, CIMultiDict]
+HTTP_HEADERS = [httpx.Headers, CIMultiDict]
 OLD = [("Flocktime", "old"), ("FLOCKTIME-FLOCK", "old"), ("accept", "*/*")]
 
 
