@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+from contextlib import nullcontext
 from typing import Any
 
 import pytest
@@ -162,3 +163,25 @@ def test_malformed_headers(value: bytes) -> None:
     assert app.scope["flocktime"].outcome in ("malformed", "refused")
     twin.now_many(2)  # the receipt and the response
     assert clock.last == twin.last
+
+
+@pytest.mark.parametrize("fails", [False, True])
+def test_outer_middleware_sees_what_the_router_has_written(fails: bool) -> None:
+    """It reads the route when the response starts, and the other changes when the application has returned or failed."""
+    scope: dict[str, Any] = {"type": "http", "headers": [], "root_path": ""}
+    at_the_start = []
+
+    async def app(inner: Any, receive: Any, send: Any) -> None:
+        inner["route"] = "/orders/{number}"
+        await send({"type": "http.response.start", "status": 200})
+        inner["root_path"] = "/shop"
+        if fails:
+            raise LookupError
+
+    async def send(message: Any) -> None:
+        at_the_start.append(scope.get("route"))
+
+    with pytest.raises(LookupError) if fails else nullcontext():
+        asyncio.run(FlocktimeMiddleware(app, make_clock())(scope, None, send))
+    assert at_the_start == ["/orders/{number}"]
+    assert scope == {"type": "http", "headers": [], "root_path": "/shop", "route": "/orders/{number}"}

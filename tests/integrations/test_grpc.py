@@ -12,6 +12,7 @@ from typing import Any
 
 import grpc
 import pytest
+from grpc_health.v1 import health, health_pb2, health_pb2_grpc
 
 from flocktime import Clock, SourceError, Timestamp
 from flocktime.integrations.grpc import (
@@ -282,3 +283,42 @@ def test_a_clock_that_fails() -> None:
             channel.unary_unary(METHOD + "unary_unary")(b"")
         fails = False
         assert channel.unary_unary(METHOD + "unary_unary")(b"", timeout=30)
+
+
+def test_health_watchers_hold_no_thread() -> None:
+    """With more open watches than threads, the server still answers. A watch that the server ends has a timestamp."""
+    clock, service = Clock(), health.HealthServicer()
+    with ThreadPoolExecutor(2) as threads:
+        server = grpc.server(threads, interceptors=[ServerInterceptor(clock)])
+        health_pb2_grpc.add_HealthServicer_to_server(service, server)
+        port = server.add_insecure_port("127.0.0.1:0")
+        server.start()
+        try:
+            with grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
+                stub, question = health_pb2_grpc.HealthStub(channel), health_pb2.HealthCheckRequest()
+                watches = [stub.Watch(question, timeout=60) for _ in range(4)]
+                assert all(next(watch).status == health_pb2.HealthCheckResponse.SERVING for watch in watches)
+                assert stub.Check(question, timeout=60).status == health_pb2.HealthCheckResponse.SERVING
+                for end in list(service._send_response_callbacks[""]):
+                    end(None)
+                assert all(HEADER in dict(watch.trailing_metadata()) for watch in watches)
+        finally:
+            server.stop(None).wait()
+
+
+def test_a_handler_runs_in_its_own_pool() -> None:
+    """gRPC reads that pool from an attribute of the handler."""
+
+    def name_of_thread(request: bytes, context: Any) -> bytes:
+        return threading.current_thread().name.encode()
+
+    with ThreadPoolExecutor(1) as threads, ThreadPoolExecutor(1, "own") as name_of_thread.experimental_thread_pool:
+        methods = grpc.method_handlers_generic_handler("s", {"m": grpc.unary_unary_rpc_method_handler(name_of_thread)})
+        server = grpc.server(threads, [methods], [ServerInterceptor(Clock())])
+        port = server.add_insecure_port("127.0.0.1:0")
+        server.start()
+        try:
+            with grpc.insecure_channel(f"127.0.0.1:{port}") as channel:
+                assert channel.unary_unary("/s/m")(b"", timeout=60).startswith(b"own")
+        finally:
+            server.stop(None).wait()
