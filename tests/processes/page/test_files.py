@@ -5,9 +5,11 @@ Pages are created and damaged in child processes, so that this process does not 
 
 from __future__ import annotations
 
+import ctypes
 import errno
 import hashlib
 import os
+import platform
 import shutil
 import struct
 import time
@@ -231,6 +233,49 @@ def test_users_who_do_not_belong_to_the_group(owner: int, mode: int, page: Path,
     issued = _in_child(tmp_path, unprivileged)
     assert isinstance(issued, bytes)
     assert last < Timestamp.from_bytes(issued) < _used(tmp_path, page)
+
+
+def _forbid_changes_of_owner() -> None:
+    """Let the kernel kill this process if it calls ``chown``, as ``SystemCallFilter=~@privileged`` does."""
+    calls = {"x86_64": [92, 93, 94, 260], "aarch64": [54, 55]}[platform.machine()]
+    load, equal, answer, allow, kill = 0x20, 0x15, 0x06, 0x7FFF0000, 0x80000000
+    steps = [(load, 0, 0, 0), *((equal, len(calls) - index, 0, call) for index, call in enumerate(calls))]
+    steps += [(answer, 0, 0, allow), (answer, 0, 0, kill)]
+    program = ctypes.create_string_buffer(b"".join(struct.pack("HBBI", *step) for step in steps))
+    described = ctypes.create_string_buffer(struct.pack("HP", len(steps), ctypes.addressof(program)))
+    no_new_privileges, set_filter, prctl = 38, 22, ctypes.CDLL(None).prctl
+    assert (prctl(no_new_privileges, 1, 0, 0, 0), prctl(set_filter, 2, described)) == (0, 0)
+
+
+@root_only
+@pytest.mark.parametrize("own_group", [4000, 4001])
+def test_users_of_a_group_need_no_privileged_call(own_group: int, page: Path, tmp_path: Path) -> None:
+    """The first one creates the shared memory, and another member of the group shares it. A stranger cannot open it."""
+    _used(tmp_path, page)
+    _open_to_all(tmp_path)
+    os.chown(page, 4000, 4000)
+    page.chmod(0o660)
+    memory(page).unlink()
+
+    def as_user(user: int, groups: list[int], call: Callable[[], object]) -> object:
+        def child() -> object:
+            os.setgroups(groups[1:])
+            os.setresgid(groups[0], groups[0], 0)
+            os.seteuid(user)
+            _forbid_changes_of_owner()
+            result = call()
+            os.seteuid(0)
+            return result
+
+        return _in_child(tmp_path, child)
+
+    assert as_user(4001, [own_group, 4000], lambda: Clock.open(page).now().epoch) == 0
+    shared = memory(page)
+
+    def may_write() -> bool:
+        return os.access(shared, os.R_OK | os.W_OK, effective_ids=True)
+
+    assert (as_user(4002, [4002, 4000], may_write), as_user(4003, [4001], may_write)) == (True, False)
 
 
 @root_only

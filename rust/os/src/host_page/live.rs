@@ -7,10 +7,10 @@
 //! Pages of format 1 have the memory in the last block of their file. It stays there, so that processes of versions that know only
 //! this format can use the page at the same time.
 
-use std::fs::{self, File, OpenOptions, Permissions};
+use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::ops::Deref;
-use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt, PermissionsExt, fchown};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::ptr::NonNull;
 use std::sync::Arc;
@@ -20,6 +20,7 @@ use std::time::Duration;
 use flocktime_core::{SharedState, lowest};
 use memmap2::{MmapOptions, MmapRaw};
 
+use super::access::share_like;
 use super::block::{BLOCK, FORMER_LIVE_AT, MemoryId};
 use super::disk::{Disk, FileLock, PageFile, read_block};
 use super::fault::Fault;
@@ -144,12 +145,7 @@ impl Mapping {
         let prepare = || {
             let users = page.metadata()?;
             file.write_all_at(&[0; SIZE], 0)?; // all of it, because a store fails where there is no space
-            // A process that is not privileged can keep the group but not the owner, who then has access through the group. If it does
-            // not belong to the group either, its own group gets the rights of all others.
-            let (uid, gid, mode) = (users.uid(), users.gid(), users.mode() & 0o666);
-            let kept = fchown(&file, Some(uid), Some(gid)).or_else(|_| fchown(&file, None, Some(gid)));
-            let mode = if kept.is_ok() { mode } else { mode & 0o606 | (mode & 0o006) << 3 };
-            file.set_permissions(Permissions::from_mode(mode))?;
+            share_like(&file, &users)?;
             Self::new(&file)
         };
         let mapping = prepare().inspect_err(|_| remove(id));

@@ -5,6 +5,7 @@
 //! continues from the word in memory, however the earlier processes ended. `docs/wire-format.md` specifies the durable blocks in the
 //! file (`block`, `ledger`, `disk`) and the live state in memory (`live`, `steering_slot`).
 
+mod access;
 mod block;
 mod disk;
 mod fault;
