@@ -309,6 +309,34 @@ def test_timestamps_that_stand_still_are_logged(caplog: pytest.LogCaptureFixture
     assert message.startswith("the timestamps of the event buffer stand still at 2027-01-15 08:00:")
 
 
+@pytest.mark.parametrize("call", ["tick", "feed"])
+def test_a_standstill_is_logged_at_once(call: str, caplog: pytest.LogCaptureFixture) -> None:
+    """A program that calls its run once a minute is warned at its first call after the time was set back."""
+    source = ManualSource(start_us=1_800_000_000_000_000)
+    buffer, run = EventBuffer(100, clock=Clock(source=source)), PER_SECOND.start(stamped=True)
+    buffer.push({"route": "/cart"})
+    run.feed(buffer.drain())
+    source.step_back(us=540_000_000)
+    buffer.push({"route": "/cart"})
+    run.feed(buffer.drain()) if call == "feed" else run.tick(buffer.watermark)
+    assert len(caplog.messages) == 1
+
+
+def test_a_standstill_of_another_process_is_logged_by_its_duration(
+    caplog: pytest.LogCaptureFixture, monkeypatch: Any
+) -> None:
+    """Many calls within a moment are no reason for a warning, and two calls that are a second apart are one."""
+    now_s = [0.0]
+    monkeypatch.setattr("flocktime.stream._standstill.monotonic", lambda: now_s[0])
+    run = PER_SECOND.start(stamped=True)
+    for logical in range(50):
+        run.tick(Timestamp(1_234_567_000_000_000, logical))
+    assert not caplog.messages
+    now_s[0] += 1
+    run.tick(Timestamp(1_234_567_000_000_000, 50))
+    assert len(caplog.messages) == 1
+
+
 def test_a_negative_offset_is_that_of_the_window_before() -> None:
     """Days that begin before midnight UTC may have a negative offset, as in other engines."""
     assert fs.Tumbling(86_400, offset=-3600) == fs.Tumbling(86_400, offset=82_800)

@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime._backend import Timestamp
 from flocktime._common.interrupts import raise_interrupt
 from flocktime.events import EventBuffer
+from flocktime.stream._standstill import Standstill
 from flocktime.stream.aligned import Aligned
 from flocktime.stream.columns import NUMBERS, getter, plain_key
 from flocktime.stream.folds import Folding
@@ -27,9 +28,6 @@ __all__ = ["MAX_OPEN", "Run"]
 
 #: How many aggregates a run keeps in memory by default.
 MAX_OPEN: Final = 1_000_000
-
-#: After so many calls with the same time, an event buffer's clock is reported. Two calls take more than a microsecond.
-STANDSTILL: Final = 10
 
 #: At the end, a run that yields panes closes no further window while so many of them wait.
 BATCH: Final = 1_000
@@ -83,10 +81,7 @@ class Run:
         self._accepted_lead = self._max_lead if self._is_history else 0
         self._lead: tuple[Any, Any] = (0, None)
         self._steps_back = 0
-        #: The log clock at the last call with an event buffer's timestamps, and how many calls before had the same one.
-        self._standstill: tuple[Any, int] = (None, 0)
-        #: The clock of the event buffer, if the run reads one itself.
-        self._issuer: Any = None
+        self._standstill = Standstill(self._scale)
         self._is_sorted = True
         self._is_unit_checked = stream.unit is None
         self._missed = {"late": 0, "partly": 0, "future": 0, "full": 0, "bad": 0}
@@ -139,25 +134,8 @@ class Run:
         self._notice_standstill()
 
     def _notice_standstill(self) -> None:
-        """Warn if the timestamps of an event buffer do not advance from call to call.
-
-        A clock never issues an earlier timestamp than before. So if its host sets the time back, it issues the same time with
-        a greater counter until the host's time has caught up. It does so for less than a second after each timestamp of a
-        host that is a little ahead.
-        """
         if self._stamped and self._clock != BEFORE_ALL:
-            time, calls = self._standstill
-            self._standstill = self._clock, calls + 1 if time == self._clock else 0
-            if self._standstill[1] != STANDSTILL:
-                return
-            if self._issuer and self._issuer.offset_of(self._issuer.last or Timestamp.MIN).total_seconds() < 1:
-                self._standstill = None, 0
-            else:
-                _log.warning(
-                    "the timestamps of the event buffer stand still at %s, and no window closes: the time of its host was "
-                    "probably set back. They go on when it has caught up",
-                    self._scale.show(self._clock),
-                )
+            self._standstill.notice(self._clock)
 
     def finish(self) -> list[Pane | Aside]:
         """Say that nothing follows, so that all windows close. After an exception, another call goes on."""
@@ -197,8 +175,7 @@ class Run:
         return panes_async(self, records, aside)
 
     def _check_source(self, records: Any) -> None:
-        self._issuer = records.clock if is_buffer(records) else None
-        if self._issuer is not None and not self._stamped:
+        if is_buffer(records) and not self._stamped:
             raise ValueError("an EventBuffer returns pairs (timestamp, record): call start(stamped=True)")
 
     def report(self) -> Report:

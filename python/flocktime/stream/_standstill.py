@@ -1,0 +1,67 @@
+"""Notices that the timestamps of an event buffer stand still.
+
+A clock never issues an earlier timestamp than before. So if its host sets the time back, the clock repeats the same time with a
+greater counter until the host's time has caught up. No window closes meanwhile, and no session ends.
+"""
+
+from __future__ import annotations
+
+import logging
+from typing import TYPE_CHECKING, Any, Final
+
+from flocktime._common.errors import ClockError
+from flocktime._common.steady import monotonic
+from flocktime.events.buffer import clocks_of_buffers
+
+if TYPE_CHECKING:
+    from flocktime._backend import Clock
+    from flocktime.stream.times import Microseconds
+
+#: A shorter standstill is usual: it follows each timestamp of a host that is a little ahead.
+LIMIT_S: Final = 1.0
+
+_log = logging.getLogger("flocktime")
+
+
+class Standstill:
+    """Watches the log clock of a run that reads timestamps of an event buffer, and logs one warning for each standstill.
+
+    If the buffer is in this process, its clock knows at once how far it is ahead of its source. Otherwise the standstill
+    shows only after ``LIMIT_S``. Neither depends on how often the run is called.
+    """
+
+    def __init__(self, scale: Microseconds) -> None:
+        self._scale = scale
+        self._time: Any = None
+        #: When the log clock reached ``_time``, and when the clocks were last asked, by ``monotonic``.
+        self._since_s = self._asked_s = monotonic()
+        self._is_reported = False
+
+    def notice(self, time: Any) -> None:
+        """Take note of the log clock after a call of the run."""
+        now_s, is_same = monotonic(), time == self._time
+        if not is_same:
+            self._time, self._since_s = time, now_s
+            # A full counter carries into the microseconds, so the timestamps of a busy buffer creep even during a standstill.
+            if now_s - self._asked_s < LIMIT_S:
+                return
+        self._asked_s = now_s
+        leads_s = [lead_s for clock in clocks_of_buffers() if (lead_s := self._lead_s(clock, time)) is not None]
+        stands_still = max(leads_s, default=now_s - self._since_s) >= LIMIT_S
+        if stands_still and not self._is_reported:
+            _log.warning(
+                "the timestamps of the event buffer stand still at %s, and no window closes: the time of its host was "
+                "probably set back. They go on when it has caught up",
+                self._scale.show(time),
+            )
+        self._is_reported = stands_still
+
+    def _lead_s(self, clock: Clock, time: Any) -> float | None:
+        """How far a clock is ahead of its source. ``None`` if its latest timestamp shows that it has not issued ``time``."""
+        last = clock.last
+        if last is None or not 0 <= self._scale.seconds(self._scale.read(last) - time) < LIMIT_S:
+            return None
+        try:
+            return clock.ahead_by.total_seconds()
+        except ClockError:  # the buffer's own calls raise it
+            return None
