@@ -1,5 +1,6 @@
 // Timestamps, a clock that follows the server's time, and feeds of events. `docs/browser.md` shows how to use them.
 // A timestamp is a string of 32 hexadecimal digits, so `<` and `sort()` compare timestamps.
+// HAZARD: Python's JSON has the text form, and `<` between both forms is meaningless. Convert such a text with `stamp()`.
 
 const fault = (name, message) => Object.assign(new Error(message), { name });
 
@@ -18,12 +19,12 @@ function invalid(value, expected) {
 /** The fields of a timestamp. */
 export function fields(timestamp) {
   const digits = typeof timestamp === "string" && HEX.exec(timestamp);
-  if (!digits) throw invalid(timestamp, "32 lower-case hexadecimal digits");
+  if (!digits) throw invalid(timestamp, `32 lower-case hexadecimal digits${TEXT.test(timestamp) ? "; convert it with stamp()" : ""}`);
   const [epoch, physicalUs, logical, node] = digits.slice(1).map((each) => parseInt(each, 16));
   return { epoch, physicalUs, logical, node };
 }
 
-/** The timestamp with these fields, or with this text. */
+/** The timestamp with these fields, or with this text. Use it for each text from Python's JSON before you compare it. */
 export function stamp(value) {
   const given = typeof value === "string" ? parse(value) : value;
   const digits = Object.entries(LIMITS).map(([name, limit]) => {
