@@ -283,10 +283,10 @@ def test_a_format_may_contain_the_timestamp(logger: logging.Logger, style: Any, 
     here, there, kept = EventBuffer(9), EventBuffer(9), Kept(form="%(flocktime)s|%(message)s")
     for handler in (EventBufferHandler(here, [kept]), EventBufferHandler(there)):
         handler.setFormatter(InThread(form, style=style))
-        logger.addHandler(handler)
-    for number in range(5):
-        logger.warning("%d left", number)
-    logger.handlers[0].close()
+        logger.handlers = [handler]
+        for number in range(5):
+            logger.warning("%d left", number)
+        handler.close()
     name = threading.current_thread().name
     pairs = [(str(timestamp), record.getMessage()) for timestamp, record in there.drain()]
     for lines in (pairs, [tuple(line.split("|")) for line in kept.lines]):
@@ -557,7 +557,7 @@ atexit.register(lambda: log("after logging.shutdown at exit"))  # called last, b
 
 import logging, logging.config, logging.handlers, multiprocessing, queue
 from flocktime import EventBuffer
-from flocktime.integrations.logging import EventBufferHandler
+from flocktime.integrations.logging import EventBufferHandler, stamp_logs
 
 logger = logging.getLogger("depot")
 logger.setLevel(logging.INFO)
@@ -596,7 +596,8 @@ SITUATIONS = {
     "child.start(); child.join()",
     "logging.shutdown after dictConfig, and a hard end": "configure(); log('last'); logging.shutdown(); os._exit(0)",
     "fork after logging.shutdown": "logging.shutdown()\nif os.fork() == 0: log('child'); sys.exit()\nos.wait()",
-    "QueueHandler": "tasks = queue.Queue(); logger.handlers[:] = [logging.handlers.QueueHandler(tasks)]\n"
+    "QueueHandler": "stamp_logs(records.clock); tasks = queue.Queue()\n"
+    "logger.handlers[:] = [logging.handlers.QueueHandler(tasks)]\n"
     "listener = logging.handlers.QueueListener(tasks, *handlers); listener.start()\n"
     "configure(); log('queued'); listener.stop(); logger.handlers[:] = handlers",
     # A fork does not wait for the remaining lines of its parent. Without ``flush``, those of the child could come first.

@@ -20,6 +20,8 @@ from flocktime.integrations._records import FIELD, TimestampText, stamp
 
 #: How long a reader waits at most. In a forked child, the thread that formats the text may not exist.
 _WAIT_S: Final = 5.0
+#: For each subclass that this module has created, the class of the program.
+_originals: dict[type, type] = {}
 
 
 class _Provisional(TimestampText):
@@ -96,7 +98,9 @@ def formatted(handler: logging.Handler, record: logging.LogRecord) -> str:
     text = getattr(record, "__dict__", {}).get(FIELD)
     if not isinstance(text, _Provisional) or text.lines is None:
         return logging.Handler.format(handler, record)
-    before = copy.copy(record)  # a formatter may change the record
+    before = _as_instance_of(type(record), record, dict(vars(record)))  # a formatter may change the record
+    if hasattr(record, "_kept"):
+        before._kept = record._kept
     line = logging.Handler.format(handler, record)
     text.lines.append((before, line))
     return line
@@ -127,16 +131,18 @@ def _slots(record: logging.LogRecord) -> dict[str, Any]:
 
 def _original(record: logging.LogRecord) -> Any:
     """The class that the program has given a record."""
-    return getattr(type(record), "_original", type(record))
+    return _originals.get(type(record), type(record))
 
 
 def _subclass(kind: Any, members: dict[str, Any]) -> Any:
     """A subclass whose records are copied and pickled as records of ``kind``."""
 
     def reduce(self: logging.LogRecord, _protocol: int) -> Any:
-        return object.__new__, (kind,), _as_instance_of(kind, self, vars(self)).__getstate__()
+        return copy.copy, (_as_instance_of(kind, self, vars(self)),)
 
-    return type(kind.__name__, (kind,), {"__slots__": (), "_original": kind, "__reduce_ex__": reduce, **members})
+    subclass = type(kind.__name__, (kind,), {"__slots__": (), "__reduce_ex__": reduce, **members})
+    _originals[subclass] = kind
+    return subclass
 
 
 @cache
@@ -144,9 +150,10 @@ def _keeping(kind: Any) -> Any:
     """A subclass whose records return the message in ``_kept``."""
 
     def get_message(self: Any) -> Any:
-        msg, args, message = self._kept
+        msg, args, message = getattr(self, "_kept", (None, None, None))  # a copy of the program may lack it
         # A formatter that hides passwords sets others.
-        return message if msg is self.msg and args is self.args else kind.getMessage(self)
+        is_kept = message is not None and msg is self.msg and args is self.args
+        return message if is_kept else kind.getMessage(self)
 
     return _subclass(kind, {"__slots__": ("_kept",), "getMessage": get_message})
 
