@@ -11,6 +11,7 @@ TESTS = Path(__file__).parent
 #: The files and folders with quick tests.
 QUICK = [
     "compatibility",
+    "logs",
     "order",
     "parity",
     "property",

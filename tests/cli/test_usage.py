@@ -6,7 +6,7 @@ import pytest
 
 from flocktime.cli.main import main
 
-COMMANDS = ("demo", "replay", "deskew", "tail", "bench", "inspect", "node", "status", "move", "key", "sim")
+COMMANDS = ("demo", "merge", "replay", "deskew", "tail", "bench", "inspect", "node", "status", "move", "key", "sim")
 
 
 @pytest.mark.parametrize(

@@ -510,7 +510,7 @@ def test_an_error_without_a_status_is_no_answer() -> None:
             b'{"@timestamp": "2026-03-01", "trace": {"id": "1"}, "transaction": {"id": "2"}}',
             "traces of another format than",
         ),
-        (b"00000_2026-03-01T12:00:00.100000Z_0001_000100000002 paid\n", "merge the files with 'sort'"),
+        (b"00000_2026-03-01T12:00:00.100000Z_0001_000100000002 paid\n", "'flocktime merge FILE...'"),
         (
             b'{"trace_id": "0x4d1f", "span_id": -5, "span_hash": 7, "start_time": 1790000000000000}',
             "from Jaeger, at /api/traces",

@@ -28,6 +28,7 @@ from flocktime.cli.console import CommandError
 
 COMMANDS: Final = {
     "demo": "run services with wrong clocks, and judge the order of their events",
+    "merge": "print the logs of several services as one, in causal order",
     "replay": "find the wrong clock in recorded traces",
     "deskew": "correct the times of wrong clocks in traces",
     "tail": "find the service that its callers wait for",

@@ -15,6 +15,10 @@ UNKNOWN: Final = (
     f"unknown format: {_READABLE}. Describe another layout of vector clocks with a pattern (replay --pattern)"
 )
 LOG_LINE: Final = f"an ordinary log, not a trace: {_READABLE}"
+_MERGE: Final = (
+    "the file is a log with timestamps of flocktime, so it needs no replay: 'flocktime merge FILE...' prints such logs in causal "
+    "order. A service whose clock is behind shows by how much in clock.ahead_by"
+)
 _COLLECTOR: Final = "let the OpenTelemetry collector write it with its file exporter, as JSON and without compression"
 OTHER_SPANS: Final = f"traces of another format than OTLP, Jaeger and Zipkin v2: {_COLLECTOR}"
 
@@ -27,9 +31,8 @@ SPAN_ID: Final = re.compile(r"(?:span|parent|operation)[._]?id\b", re.IGNORECASE
 
 #: The beginning of a text, and what to say about it. Bytes that are not UTF-8 appear as ``\xNN``.
 _KNOWN: Final = (
-    (r"\d{5}_\d{4}-\d\d-\d\dT[\d:.]{15}Z_\d{4}_[\da-f]{12}\b",
-     "the lines begin with timestamps of flocktime, so they need no replay: merge the files with 'sort'. "
-     "A service whose clock is behind shows by how much in clock.ahead_by"),
+    (r"(?!.{0,2000}\"(?:SpanContext|start_time|startTime\w*)\").{0,4000}?(?:\d{5}_\d{4}-\d\d-\d\dT[\d:.]{15}Z_\d{4}_[\da-f]{12}|"
+     r"(?<![\da-f])000[\da-f][6-9][\da-f]{27}(?![\da-f]))", _MERGE),
     (r"\n[\x00-\x7f]\x08[\x00-\x7f]\x10", "the file is a profile of pprof, which has no single events"),
     (r"\n.{1,10}?\n[\x08\x10]", "the file is Zipkin protobuf: get the traces as JSON from /api/v2/traces"),
     (r"\n[^\s{\[].{0,9}?\n.{0,400}service\.name", f"the file is OTLP protobuf: {_COLLECTOR}"),

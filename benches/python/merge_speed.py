@@ -1,0 +1,95 @@
+"""The CPU time and memory of ``flocktime merge``, beside ``sort`` on the same files.
+
+Ten services write interleaved logs, whose lines are slightly out of order. One record in a hundred has a traceback.
+
+Takes 3 min. Needs sort, and three times the size of the logs in the temporary folder.
+"""
+
+from __future__ import annotations
+
+import os
+import random
+import subprocess
+import sys
+import tempfile
+from pathlib import Path
+from typing import TYPE_CHECKING
+
+from benches.common.command import run
+from benches.common.figures import Table
+from benches.common.processes import HarnessError
+
+from flocktime import Timestamp
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+__all__ = ["measure"]
+
+FILES = 10
+START_US = 1_795_400_000_000_000
+MESSAGE = "reserved 3 of article %d for order 70412 in warehouse north"
+#: The layouts of a line, with a place for the timestamp and one for a number.
+LAYOUTS = {
+    "text": f"%s INFO orders.stock {MESSAGE}\n",
+    "middle": f"2026-11-23 02:13:20,123 INFO [%s] orders.stock {MESSAGE}\n",
+    "json": f'{{"level": "INFO", "name": "orders.stock", "flocktime": "%s", "message": "{MESSAGE}"}}\n',
+    "logfmt": f'level=info flocktime=%s logger=orders.stock msg="{MESSAGE}"\n',
+    "kubectl": f"[pod/orders-7d4b9c-x2x5q/orders] %s INFO orders.stock {MESSAGE}\n",
+    "short": "%s %d\n",
+}
+TRACEBACK = (
+    'Traceback (most recent call last):\n  File "stock.py", line 7, in reserve\n    take(article)\nKeyError: 7\n'
+)
+
+
+def measure(*, megabytes: float, layouts: str, seed: int) -> Table:
+    """Write the logs, and let both commands sort them. ``layouts`` are names of ``LAYOUTS``, which the files take in turn."""
+    table = Table("merge_speed", "merging ten logs", {"megabytes": megabytes, "layouts": layouts, "seed": seed})
+    chosen = layouts.split(",")
+    if not set(chosen) <= LAYOUTS.keys():
+        raise ValueError(f"the layouts are {', '.join(LAYOUTS)}, got {layouts}")
+    with tempfile.TemporaryDirectory() as folder:
+        paths = [Path(folder, f"service-{number}.log") for number in range(FILES)]
+        for number, path in enumerate(paths):
+            _write(path, LAYOUTS[chosen[number % len(chosen)]], megabytes * 1e6 / FILES, random.Random(seed + number))
+        sort_s, _, sort_lines = _cost(["sort", *map(str, paths)])
+        merge_s, merge_mib, merge_lines = _cost([sys.executable, "-m", "flocktime", "merge", folder])
+    table.add("lines", sort_lines)
+    table.add("lines that merge has lost or added", abs(merge_lines - sort_lines), most=0)
+    table.add("CPU time of LC_ALL=C sort", sort_s, "s")
+    table.add("CPU time of flocktime merge", merge_s, "s")
+    table.add("  relative to sort", merge_s / sort_s, most=3)
+    table.add("memory of flocktime merge", merge_mib, "MiB", most=200)
+    return table
+
+
+def _write(path: Path, layout: str, size: float, draw: random.Random) -> None:
+    node, time_us, written = draw.getrandbits(48), START_US, 0
+    with path.open("w", encoding="ascii") as file:
+        while written < size:
+            time_us += draw.getrandbits(10)
+            late_us = draw.getrandbits(8)  # as from another thread
+            line = layout % (Timestamp(time_us - late_us, node=node), draw.getrandbits(16))
+            written += file.write(line + TRACEBACK if draw.random() < 0.01 else line)
+
+
+def _cost(command: list[str]) -> tuple[float, float, int]:
+    """The CPU seconds of a command, its peak memory in MiB, and the number of lines that it prints."""
+    with subprocess.Popen(command, stdout=subprocess.PIPE, env={**os.environ, "LC_ALL": "C"}) as process:
+        output = process.stdout
+        assert output is not None
+        lines = sum(chunk.count(b"\n") for chunk in iter(lambda: output.read(1 << 20), b""))
+        _, status, usage = os.wait4(process.pid, 0)
+    if status:
+        raise HarnessError(f"{' '.join(command[:4])} has failed")
+    return usage.ru_utime + usage.ru_stime, usage.ru_maxrss / 1024, lines
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Run the benchmark from the command line."""
+    return run("merge_speed", __doc__, measure, arguments, megabytes=1000.0, layouts="text,json,middle,logfmt", seed=1)
+
+
+if __name__ == "__main__":
+    sys.exit(main())

@@ -1,0 +1,127 @@
+"""Reads log files as people save them: compressed, with any line ends, with a byte-order mark, in UTF-16, or cut off."""
+
+from __future__ import annotations
+
+import codecs
+import io
+import re
+import zlib
+from collections.abc import Iterable, Iterator
+from importlib import import_module
+from itertools import chain
+from typing import TYPE_CHECKING, Any, Final
+
+if TYPE_CHECKING:
+    from _typeshed import SupportsRead
+
+BLOCK_BYTES: Final = 1 << 18
+#: So many bytes at the beginning of a file decide its encoding.
+_HEAD_BYTES: Final = 4096
+
+#: The beginning of a compressed file, and the module that reads it.
+_COMPRESSED: Final = {rb"\x1f\x8b": "gzip", rb"BZh[1-9]1AY&SY": "bz2", rb"\xfd7zXZ\x00": "lzma"}
+#: The beginning of a file that cannot be read, and the remedy.
+_UNREADABLE: Final = {
+    rb"\x28\xb5\x2f\xfd": "it is compressed with Zstandard. Unpack it with 'zstd -d'",
+    rb"PK\x03\x04|7z\xbc\xaf|(?s:.{257})ustar[\0 ]": "it is an archive. Unpack it, and pass the folder",
+    rb"LPKSHHRH": "it is a binary journal. Pass the output of 'journalctl --file FILE'",
+    rb"\x7fELF|SQLite format 3\0|\x89PNG|\xff\xd8\xff": "it is a binary file, not a log",
+}
+#: The beginning of a file in a wide encoding: a byte-order mark, or ASCII characters between zero bytes.
+_WIDE: Final = {
+    rb"\xff\xfe\0\0|\0\0\xfe\xff": "utf-32",
+    rb"\xff\xfe|\xfe\xff": "utf-16",
+    rb"(?:[^\0]\0){4}": "utf-16-le",
+    rb"(?:\0[^\0]){4}": "utf-16-be",
+}
+
+
+class UnreadableLog(Exception):
+    """A file is no log, or is damaged. The blocks before the damage have been returned."""
+
+
+def read_blocks(file: SupportsRead[bytes]) -> Iterator[bytes]:
+    """Yield blocks of whole lines, which are joined by line feeds. A carriage return before one stays a part of its line.
+
+    UTF-16 and UTF-32 become UTF-8, because the output cannot mix them with other encodings. A byte-order mark is left out.
+
+    Raises:
+        UnreadableLog: the message says what the file is, and what to do.
+    """
+    pieces: list[bytes] = []  # of a line whose end has not been read
+    line_end = b""
+    try:
+        for chunk in _decoded(_unpacked(file)):
+            line_end = line_end or _line_end(chunk)
+            lines, found, rest = chunk.rpartition(line_end or b"\n")
+            if found:
+                yield b"".join([*pieces, lines]).replace(line_end, b"\n")
+                pieces.clear()
+            pieces.append(rest)
+    except UnreadableLog:
+        yield from _last_line(pieces)
+        raise
+    yield from _last_line(pieces)
+
+
+def _last_line(pieces: list[bytes]) -> Iterator[bytes]:
+    if any(pieces):
+        yield b"".join(pieces)
+
+
+def _line_end(chunk: bytes) -> bytes:
+    """The byte that ends the lines of a file; empty if this chunk does not show it yet."""
+    if b"\n" in chunk:
+        return b"\n"
+    return b"\r" if b"\r" in chunk[:-1] else b""
+
+
+def _unpacked(file: SupportsRead[bytes]) -> Iterator[bytes]:
+    """The content of a file in chunks of ``BLOCK_BYTES``, after decompression if it needs that."""
+    head = file.read(_HEAD_BYTES)
+    module = _by_beginning(_COMPRESSED, head)
+    if module is None:
+        yield head + file.read(BLOCK_BYTES)
+        yield from iter(lambda: file.read(BLOCK_BYTES), b"")
+        return
+    library = import_module(module)
+    chunk = bytearray()
+    try:
+        with library.open(_Rewound(head, file)) as unpacked:
+            while piece := unpacked.read1(BLOCK_BYTES):  # ``read`` would lose what it has unpacked before an error
+                chunk += piece
+                if len(chunk) >= BLOCK_BYTES:
+                    yield bytes(chunk)
+                    chunk.clear()
+    except (EOFError, OSError, zlib.error, getattr(library, "LZMAError", OSError)) as error:
+        yield bytes(chunk)
+        raise UnreadableLog(f"it is cut off or damaged ({error}). The lines before the damage are merged") from None
+    yield bytes(chunk)
+
+
+class _Rewound(io.RawIOBase):
+    """A file whose first bytes have been read already. A pipe cannot seek."""
+
+    def __init__(self, head: bytes, file: SupportsRead[bytes]) -> None:
+        self._head, self._file = io.BytesIO(head), file
+
+    def read(self, size: int = -1) -> bytes:
+        """Read the first bytes again, and then the rest."""
+        data = self._head.read(size)
+        return data + self._file.read(size - len(data))
+
+
+def _decoded(chunks: Iterator[bytes]) -> Iterable[bytes]:
+    """Convert a wide encoding to UTF-8, and leave all others as they are."""
+    first = next(chunks)
+    if remedy := _by_beginning(_UNREADABLE, first):
+        raise UnreadableLog(remedy)
+    encoding = _by_beginning(_WIDE, first)
+    if encoding is None:
+        return chain([first.removeprefix(codecs.BOM_UTF8)], chunks)
+    texts = codecs.iterdecode(chain([first], chunks), encoding, "backslashreplace")
+    return (text.encode() for text in texts)
+
+
+def _by_beginning(table: dict[bytes, str], content: bytes) -> Any:
+    return next((value for beginning, value in table.items() if re.match(beginning, content)), None)

@@ -1,0 +1,128 @@
+"""Finds the timestamps in a line, and describes the place of each, so that places can be compared between lines."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Iterator
+from typing import Any, Final, Literal, NamedTuple
+
+from flocktime._backend import Timestamp
+from flocktime._common.errors import InvalidTimestamp
+
+NAME: Final = "flocktime"
+KEY_BYTES: Final = 32
+NO_KEY: Final = b" " * KEY_BYTES
+#: The key of ``Timestamp.MIN``, which a line shows while the clock fails.
+ZERO_KEY: Final = b"0" * KEY_BYTES
+
+_TEXT: Final = r"[0-9]{5}_[0-9-]{10}T[0-9:.]{15}Z_[0-9]{4}_[0-9a-f]{12}"
+#: Trace ids and checksums have 32 digits too, but only one in 300 has an epoch below 256 and a time after 1996.
+_HEX: Final = r"00[0-9a-f]{2}[3-9a-f][0-9a-f]{27}"
+_TIMESTAMP: Final = f"({_TEXT}|{_HEX})(?![0-9A-Za-z])"
+_ANYWHERE: Final = re.compile(f"(?<![0-9A-Za-z]){_TIMESTAMP}")
+_WHOLE: Final = re.compile(_TIMESTAMP).fullmatch
+#: A field of logfmt. Its value may be quoted, and may then contain text that looks like another field.
+_FIELD: Final = re.compile(r'(?<!\S)([\w.@-]+)=("(?:[^"\\]|\\.)*"?|\S*)', re.ASCII)
+
+#: How lines begin. The first pattern that matches counts. Lines of one format begin alike, and differ from tracebacks.
+_BEGINNINGS: Final = {
+    "digit": r" {0,8}[0-9]",
+    "level": r" {0,8}[A-Z]{3,}\b",
+    "traceback": r"\s|(?:\w+\.)*[A-Z][a-z]\w*: |Caused by: |(?:\w+\.)+[A-Z]\w*: ",
+    "word": r"\w",
+    "symbol": r"",
+}
+_BEGINNING: Final = re.compile("|".join(f"(?P<{name}>{pattern})" for name, pattern in _BEGINNINGS.items()), re.ASCII)
+
+
+class Place(NamedTuple):
+    """Where a timestamp stands.
+
+    Attributes:
+        kind: at the start of the line, in a field of JSON or logfmt, as the first timestamp of a plain line, or at its end.
+        where: for JSON, the path. For logfmt, the name. For ``"first"``, how the line begins (its first word, if it looks like
+            a traceback), and the character before the timestamp. For ``"end"``, that character.
+    """
+
+    kind: Literal["unknown", "start", "json", "logfmt", "first", "end"]
+    where: tuple[str, ...] = ()
+
+    @property
+    def is_named(self) -> bool:
+        """Whether this is the line's field ``flocktime``."""
+        return self.kind in ("json", "logfmt") and self.where == (NAME,)
+
+    def described(self) -> tuple[str, str, int]:
+        """The kind, a name and a number for ``keys_in_place``: the depth in JSON, or the byte before the timestamp."""
+        if self.kind in ("first", "end"):
+            return self.kind, self.where[0], ord(self.where[-1])
+        if self.kind in ("json", "logfmt") and self.where[-1] and self.where[-1].isascii():
+            return self.kind, self.where[-1], len(self.where)
+        return "start" if self == START else "unknown", "", 0
+
+
+UNKNOWN: Final = Place("unknown")
+START: Final = Place("start")
+
+
+def _key(timestamp: str) -> bytes | None:
+    """The key of a timestamp in either form. ``None`` if its date does not exist."""
+    try:
+        return (timestamp if len(timestamp) == KEY_BYTES else Timestamp.from_str(timestamp).to_hex()).encode()
+    except InvalidTimestamp:
+        return None
+
+
+def is_traceback(line: str) -> bool:
+    """Whether a line looks like a part of a traceback."""
+    return _beginning(line) == "traceback"
+
+
+def _beginning(line: str) -> str:
+    found: Any = _BEGINNING.match(line)
+    return str(found.lastgroup)
+
+
+def timestamps_in(line: str) -> dict[Place, bytes]:
+    """The key of each timestamp in a line, by its place. A timestamp may have several places, such as first and at the end."""
+    found: dict[Place, bytes] = {}
+    for place, timestamp in _of_json(line) if line.startswith("{") else _of_text(line):
+        if key := _key(timestamp):
+            found[place] = max(key, found.get(place, b""))  # a line is later than what it mentions
+    return found
+
+
+def _of_json(line: str) -> Iterator[tuple[Place, str]]:
+    try:
+        objects: list[tuple[tuple[str, ...], Any]] = [((), json.loads(line, strict=False))]
+    except (ValueError, RecursionError):  # it is cut off, or is no JSON
+        if named := re.search(f'"{NAME}": ?"{_TIMESTAMP}', line):
+            yield Place("json", (NAME,)), named[1]
+        else:
+            yield from _of_text(line)
+        return
+    for path, fields in objects:  # the list grows
+        for name, value in fields.items():
+            if isinstance(value, dict):
+                objects.append(((*path, name), value))
+            elif isinstance(value, str) and (found := _ANYWHERE.match(value)):
+                # A message that begins with a timestamp is a whole line of the service, which a log shipper has wrapped.
+                yield Place("json", (*path, name) if _WHOLE(value) else (*path, name, "")), found[1]
+
+
+def _of_text(line: str) -> Iterator[tuple[Place, str]]:
+    found = [each for each in _ANYWHERE.finditer(line) if _key(each[1])]
+    if not found:
+        return
+    first, last = found[0], found[-1]
+    if first.start() == 0:
+        yield START, first[1]
+    else:
+        beginning = line.partition(" ")[0] if is_traceback(line) else _beginning(line)
+        yield Place("first", (beginning, line[first.start() - 1])), first[1]
+    if last.start() > 0 and not line[last.end() :].strip(" \r])>"):
+        yield Place("end", (line[last.start() - 1],)), last[1]
+    for field in _FIELD.finditer(line):
+        if value := _WHOLE(field[2].strip("\"'")):
+            yield Place("logfmt", (field[1],)), value[1]

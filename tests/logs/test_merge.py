@@ -1,0 +1,230 @@
+"""``flocktime merge`` with logs as services write them, and as people save them."""
+
+from __future__ import annotations
+
+import bz2
+import gzip
+import io
+import json
+import lzma
+import random
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+import pytest
+
+from flocktime import Timestamp
+from flocktime._logs import files
+from flocktime.cli.main import main
+from tests.support import NOW_US
+
+Merge = Callable[..., tuple[int, bytes, str]]
+
+#: For each format, a line from its timestamp and message.
+FORMATS: dict[str, Callable[[str, str], str]] = {
+    "start": lambda at, text: f"{at} INFO {text}",
+    "middle": lambda at, text: f"2026-11-23 02:13:20,123 INFO [{at}] {text}",
+    "after the level": lambda at, text: f"WARNING:shop.stock:{at}:{text}",
+    "after a name": lambda at, text: f"Orders: {at} {text}",
+    "end": lambda at, text: f"INFO {text} {at}",
+    "colours": lambda at, text: f"\x1b[32m{at}\x1b[0m INFO {text}",
+    "json": lambda at, text: json.dumps({"message": text, "level": "info", "flocktime": at}),
+    "json with another name": lambda at, text: json.dumps({"msg": text, "hlc": at}, separators=(",", ":")),
+    "nested json": lambda at, text: json.dumps({"text": text, "record": {"extra": {"flocktime": at}}}),
+    "json with headers": lambda at, text: json.dumps(
+        {"headers": {"flocktime": at_us(-9).to_hex()}, "m": text, "flocktime": at}
+    ),
+    "logfmt": lambda at, text: f"level=info msg={json.dumps(text)} flocktime={at}",
+    "logfmt with another name": lambda at, text: f"level=info ts={at} msg={json.dumps(text)}",
+    "structlog's console": lambda at, text: f"2026-11-23 02:13:20 [info     ] {text}    flocktime={at} left=3",
+}
+#: For each wrapper, a line from its source and text.
+WRAPPERS: dict[str, Callable[[str, str], str]] = {
+    "none": lambda source, line: line,
+    "docker's file": lambda source, line: json.dumps({"log": f"{line}\n", "stream": "stderr"}, separators=(",", ":")),
+    "docker logs -t": lambda source, line: f"2026-11-23T02:13:20.123456789Z {line}",
+    "containerd": lambda source, line: f"2026-11-23T02:13:20.123456789+01:00 stderr F {line}",
+    "compose": lambda source, line: f"{source}-1  | {line}",
+    "kubectl": lambda source, line: f"[pod/{source}-7d4b9c-x2x5q/app] {line}",
+    "kubectl with times": lambda source, line: f"[pod/{source}/app] 2026-11-23T02:13:20.123456789Z {line}",
+    "journal": lambda source, line: f"Nov 23 02:13:20 host-1 {source}[712]: {line}",
+    "journal with iso": lambda source, line: f"2026-11-23T02:13:20+0000 host-1 {source}[712]: {line}",
+    "journal as json": lambda source, line: json.dumps({"__CURSOR": "s=1", "_PID": source, "MESSAGE": line}),
+}
+WITH_SOURCES = ["compose", "kubectl", "kubectl with times", "journal", "journal with iso", "journal as json"]
+
+
+def at_us(offset_us: int) -> Timestamp:
+    return Timestamp(NOW_US + offset_us, node=0xABC)
+
+
+@pytest.fixture
+def merge(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsysbinary: pytest.CaptureFixture[bytes]) -> Merge:
+    """Writes the files that are given by keyword, and returns the exit code, the output and the messages of the command."""
+    monkeypatch.chdir(tmp_path)
+
+    def run(*arguments: str, **contents: bytes | list[str]) -> tuple[int, bytes, str]:
+        for name, content in contents.items():
+            Path(name).write_bytes(content if isinstance(content, bytes) else text_of(content))
+        code = main(["merge", *arguments, *contents])
+        output, errors = capsysbinary.readouterr()
+        return code, output, errors.decode()
+
+    return run
+
+
+def text_of(lines: list[str]) -> bytes:
+    return "".join(f"{line}\n" for line in lines).encode()
+
+
+def record(form: str, number: int, draw: random.Random, as_text: Callable[[Timestamp], str] = str) -> list[str]:
+    """The lines of a record. Its message and its traceback may mention earlier timestamps and a trace id."""
+    old = as_text(at_us(-draw.randrange(10, 1000)))
+    mention = draw.choice(
+        ["", "", f" after {old}", f" flocktime={old} is stale", f" {{'flocktime': '{old}'}}", f" {'4bf9' * 8}"]
+    )
+    lines = [FORMATS[form](as_text(at_us(10 * number)), f"event {number}{mention}")]
+    if draw.random() < 0.3:
+        lines += ["Traceback (most recent call last):", f'  File "stock.py", line {number}', f"    take('{old}')"]
+        lines += [draw.choice([f"KeyError: {old}", f"shop.OutOfStock: since {old}", "KeyError: 7"]), ""]
+    return lines
+
+
+@pytest.mark.parametrize("as_text", [str, Timestamp.to_hex])
+@pytest.mark.parametrize("wrapper", WRAPPERS)
+@pytest.mark.parametrize("form", FORMATS)
+def test_records_are_in_order_and_whole(form: str, wrapper: str, as_text: Any, merge: Merge) -> None:
+    """Whatever the format, each record stands at its own timestamp with its traceback, also if a file is out of order."""
+    draw = random.Random(f"{form} {wrapper}")
+    records = [record(form if number % 2 else "start", number, draw, as_text) for number in range(40)]
+    records[1::2] = [[WRAPPERS[wrapper]("stock", line) for line in lines] for lines in records[1::2]]
+    stock = sorted(range(1, 40, 2), key=lambda number: number + draw.randrange(6))
+    written = {"orders": range(0, 40, 2), "stock": stock}
+    logs = {name: [line for number in numbers for line in records[number]] for name, numbers in written.items()}
+    assert merge("--no-prefix", **logs) == (0, text_of([line for lines in records for line in lines]), "")
+
+
+@pytest.mark.parametrize("wrapper", WITH_SOURCES)
+def test_one_file_with_several_sources(wrapper: str, merge: Merge) -> None:
+    """Each source has its own format, and keeps its tracebacks although lines of other sources stand between."""
+    draw, forms = random.Random(wrapper), {"orders": "middle", "stock": "json", "mail": "end"}
+    sources = [draw.choice(list(forms)) for _ in range(90)]
+    records = [
+        [WRAPPERS[wrapper](name, line) for line in record(forms[name], n, draw)] for n, name in enumerate(sources)
+    ]
+    left = {
+        name: iter([line for of, lines in zip(sources, records, strict=True) if of == name for line in lines])
+        for name in forms
+    }
+    turns = [name for name, lines in zip(sources, records, strict=True) for _ in lines]
+    draw.shuffle(turns)
+    code, output, _ = merge("--no-prefix", mixed=[next(left[name]) for name in turns])
+    assert (code, output) == (0, text_of([line for lines in records for line in lines]))
+
+
+def test_a_format_changes_and_a_restart_goes_back(merge: Merge, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Blocks may end anywhere, also within a traceback."""
+    monkeypatch.setattr(files, "BLOCK_BYTES", 700)
+    draw = random.Random(1)
+    records = [record("json" if number < 200 else "middle", number, draw) for number in range(400)]
+    log = [line for lines in records[200:] + records[:200] for line in lines]
+    assert merge("--no-prefix", log=log)[1] == text_of([line for lines in records for line in lines])
+
+
+def test_a_second_format_in_the_same_file(merge: Merge) -> None:
+    """A server's access log may have another format than the application's lines."""
+    lines = [
+        FORMATS["after the level" if number % 3 == 2 else "middle"](str(at_us(number)), "") for number in range(30)
+    ]
+    others = [f"{at_us(number).to_hex()[:-1]}f other" for number in range(30)]
+    assert merge("--no-prefix", a=lines, b=others)[1] == text_of(
+        [x for pair in zip(lines, others, strict=True) for x in pair]
+    )
+
+
+LINES = [f"{at_us(2)} größer 注文", "  second line", f"{at_us(4)} last"]
+TEXT = text_of(LINES).decode()
+
+
+@pytest.mark.parametrize(
+    ("saved", "shown"),
+    [
+        (TEXT.encode("utf-8-sig"), TEXT.encode()),
+        *((TEXT.encode(wide), TEXT.encode()) for wide in ("utf-16", "utf-16-le", "utf-16-be", "utf-32")),
+        (gzip.compress(TEXT.encode("utf-16")), TEXT.encode()),
+        *((library.compress(TEXT.encode()), TEXT.encode()) for library in (gzip, bz2, lzma)),
+        (TEXT.replace("\n", "\r").encode(), TEXT.encode()),
+        (TEXT.encode()[:-1], TEXT.encode()),
+        *((same, same) for same in (TEXT.replace("\n", "\r\n").encode(), b"\0" * 9000 + TEXT.encode())),
+        *((same, same) for same in (TEXT.encode(narrow, "replace") for narrow in ("cp1252", "shift_jis"))),
+    ],
+    ids=range(15),
+)
+def test_files_as_people_save_them(saved: bytes, shown: bytes, merge: Merge) -> None:
+    """Every line comes out with its bytes. Only wide encodings are converted."""
+    between = text_of([f"{at_us(3)} between"])
+    first, second, last = shown.splitlines(keepends=True)
+    assert merge("--no-prefix", a=saved, b=between) == (0, first + second + between + last, "")
+
+
+def test_lines_show_their_file(merge: Merge, monkeypatch: pytest.MonkeyPatch) -> None:
+    """Folders are searched, standard input is read, and a file that is named twice counts once."""
+    Path("logs/old").mkdir(parents=True)
+    Path("logs/orders.log").write_bytes(text_of([f"{at_us(3)} c"]))
+    Path("logs/.orders.log.swp").write_bytes(b"hidden")
+    Path("logs/empty.log").touch()
+    Path("logs/old/a.gz").write_bytes(gzip.compress(text_of([f"{at_us(1)} a"])))
+    monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(gzip.compress(text_of([f"{at_us(2)} b"])))))
+    expected = [f"old/a.gz   | {at_us(1)} a", f"stdin      | {at_us(2)} b", f"orders.log | {at_us(3)} c"]
+    assert merge("logs", "-", "logs/orders.log") == (0, text_of(expected), "")
+
+
+def test_lines_without_a_record(merge: Merge) -> None:
+    """A banner stays before its file's first record, and a line from while the clock failed stays where it is."""
+    stock = ["starting", f"{at_us(2)} b", f"{Timestamp.MIN} no clock", f"{at_us(4)} d"]
+    orders = [f"{at_us(1)} a", f"{at_us(3)} c"]
+    assert merge("--no-prefix", a=stock, b=orders)[1] == text_of([orders[0], *stock[:3], orders[1], stock[3]])
+
+
+def test_a_file_without_timestamps(merge: Merge) -> None:
+    """Its lines are kept, and a message says how to add timestamps. A single mention does not count."""
+    plain = [*["INFO ready"] * 9, f"INFO GET /events?since={at_us(7)} 200"]
+    code, output, errors = merge("--no-prefix", a=[f"{at_us(1)} a"], plain=plain)
+    assert (code, output) == (1, text_of([*plain, f"{at_us(1)} a"]))
+    assert errors.startswith("flocktime merge: plain: no line has a timestamp")
+    assert "stamp_logs(clock, prefix=True)" in errors
+
+
+@pytest.mark.parametrize("library", [gzip, lzma])
+def test_a_compressed_file_that_is_cut_off(library: Any, merge: Merge) -> None:
+    """What can be unpacked is merged, and a message names the file."""
+    draw = random.Random(1)
+    whole = text_of([f"{at_us(number)} {draw.random()}" for number in range(20_000)])
+    packed = library.compress(whole)
+    code, output, errors = merge("--no-prefix", cut=packed[: len(packed) // 2])
+    assert (code, whole.startswith(output[:-1]), len(output) > len(whole) // 3) == (1, True, True)
+    assert "cut: it is cut off or damaged" in errors
+
+
+@pytest.mark.parametrize(
+    ("content", "remedy"), [(b"LPKSHHRH\0", "journalctl --file"), (b"\x28\xb5\x2f\xfd", "zstd -d")]
+)
+def test_a_file_that_is_no_text(content: bytes, remedy: str, merge: Merge) -> None:
+    """The other files are merged, and the message has the remedy."""
+    code, output, errors = merge("--no-prefix", a=content, b=LINES)
+    assert (code, output, remedy in errors) == (1, TEXT.encode(), True)
+
+
+def test_a_missing_file(merge: Merge) -> None:
+    """Nothing is printed."""
+    assert merge("absent.log", a=LINES) == (2, b"", "flocktime merge: absent.log: there is no such file or folder\n")
+
+
+@pytest.mark.parametrize("as_text", [str, Timestamp.to_hex])
+@pytest.mark.parametrize("form", ["start", "middle", "json", "logfmt"])
+def test_replay_points_to_merge(form: str, as_text: Any, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """Such a log is no recording of traces."""
+    (tmp_path / "log").write_bytes(text_of([FORMATS[form](as_text(at_us(number)), "paid") for number in range(3)]))
+    assert main(["replay", str(tmp_path / "log")]) == 2
+    assert "'flocktime merge FILE...'" in capsys.readouterr().err
