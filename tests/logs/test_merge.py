@@ -143,6 +143,60 @@ def test_a_second_format_in_the_same_file(merge: Merge) -> None:
     )
 
 
+def docker(stream: str, text: str) -> str:
+    return json.dumps({"log": text, "stream": stream}, separators=(",", ":"))
+
+
+T1, T2, T3, T4, T5 = (at_us(number) for number in range(1, 6))
+TRACE = "00a37c1d9e4b4f0a8c2d5e6f7a8b9c0d"
+#: Each has the lines of a file that come before a line of another file at T2, between that and one at T4, and after that.
+EXAMPLES = {
+    "a later mention in logfmt": ([f'level=info msg="lease until {T5} ok" flocktime={T1}'], [], []),
+    "a trace id after the field": ([f"2026-11-23 [info] x flocktime={T1} trace_id={TRACE}"], [], []),
+    "a body in a message": ([], [], [f"{T5} INFO received:", json.dumps({"flocktime": str(T3)})]),
+    "headers in a message": ([], [], [f"{T5} INFO request", f"headers flocktime={T3.to_hex()}"]),
+    "a later mention in an error": (
+        [f"{T1} ERROR x", f"DETAIL:  Key (expires)=({T5}) exists.", f"panic: bad {T5}"],
+        [],
+        [],
+    ),
+    "a trace id in a message": ([], [f"{T3} INFO ids:", f"{TRACE} x"], []),
+    "names of loggers": ([f"app.Orders: {T1} a"], [f"app.Stock: {T3} b"], [f"app.Mail: {T5} c"]),
+    "padded levels": ([f" INFO {T1} a"], [f" warn {T3} b"], [f" info {T5} c"]),
+    "a line in parts": (
+        [docker("stdout", f'{{"flocktime": "{T1}"}}\n')],
+        [docker("stdout", '{"message": "long'), docker("stdout", f'", "flocktime": "{T3}"}}\n')],
+        [],
+    ),
+}
+
+
+@pytest.mark.parametrize("example", EXAMPLES)
+def test_examples(example: str, merge: Merge) -> None:
+    """Each line is placed by its own timestamp, or by that of its record."""
+    first, middle, last = EXAMPLES[example]
+    others = [f"{T2} other", f"{T4} other"]
+    output = merge("--no-prefix", a=[*first, *middle, *last], b=others)[1]
+    assert output == text_of([*first, others[0], *middle, others[1], *last])
+
+
+def test_both_streams_of_a_container(merge: Merge) -> None:
+    """A traceback stays with its record in the same stream. An uncaught exception, much later, stays where it is."""
+    error, access, rest = (
+        docker("stderr", f"{T1} ERROR\n"),
+        docker("stdout", f"{T3} GET\n"),
+        docker("stderr", "KeyError: 1\n"),
+    )
+    later = [docker("stdout", f"{at_us(9_000_000)} GET\n"), docker("stderr", "MemoryError\n")]
+    assert merge("--no-prefix", a=[error, access, rest, *later])[1] == text_of([error, rest, access, *later])
+
+
+def test_a_container_without_timestamps(merge: Merge) -> None:
+    """Its lines keep their order."""
+    lines = [f"web-1 | {T3} a", "db-1  | ready", f"web-1 | {T1} b", "db-1  | bye"]
+    assert merge("--no-prefix", a=lines)[1] == text_of([lines[2], *lines[:2], lines[3]])
+
+
 LINES = [f"{at_us(2)} größer 注文", "  second line", f"{at_us(4)} last"]
 TEXT = text_of(LINES).decode()
 
@@ -151,7 +205,7 @@ TEXT = text_of(LINES).decode()
     ("saved", "shown"),
     [
         (TEXT.encode("utf-8-sig"), TEXT.encode()),
-        *((TEXT.encode(wide), TEXT.encode()) for wide in ("utf-16", "utf-16-le", "utf-16-be", "utf-32")),
+        *((TEXT.encode(wide), TEXT.encode()) for wide in ("utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le")),
         (gzip.compress(TEXT.encode("utf-16")), TEXT.encode()),
         *((library.compress(TEXT.encode()), TEXT.encode()) for library in (gzip, bz2, lzma)),
         (TEXT.replace("\n", "\r").encode(), TEXT.encode()),
@@ -159,7 +213,7 @@ TEXT = text_of(LINES).decode()
         *((same, same) for same in (TEXT.replace("\n", "\r\n").encode(), b"\0" * 9000 + TEXT.encode())),
         *((same, same) for same in (TEXT.encode(narrow, "replace") for narrow in ("cp1252", "shift_jis"))),
     ],
-    ids=range(15),
+    ids=range(16),
 )
 def test_files_as_people_save_them(saved: bytes, shown: bytes, merge: Merge) -> None:
     """Every line comes out with its bytes. Only wide encodings are converted."""

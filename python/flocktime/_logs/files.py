@@ -31,6 +31,8 @@ _UNREADABLE: Final = {
 _WIDE: Final = {
     rb"\xff\xfe\0\0|\0\0\xfe\xff": "utf-32",
     rb"\xff\xfe|\xfe\xff": "utf-16",
+    rb"(?:[^\0]\0\0\0){4}": "utf-32-le",
+    rb"(?:\0\0\0[^\0]){4}": "utf-32-be",
     rb"(?:[^\0]\0){4}": "utf-16-le",
     rb"(?:\0[^\0]){4}": "utf-16-be",
 }

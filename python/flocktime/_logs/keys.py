@@ -3,20 +3,30 @@
 Messages and tracebacks mention timestamps too, so a single line does not show which timestamp is its own. But the format of a
 service always puts that timestamp in the same place. So the *usual place* of a source is learnt from its lines.
 
-A line without a timestamp in the usual place continues the record before it, unless it evidently has another format: it starts
-with a timestamp, or has a field ``flocktime``, or is no part of a traceback and has a timestamp soon after the previous
-record's. A mentioned timestamp is nearly always older than that.
+A line without a timestamp in the usual place continues the record before it, unless it belongs to a second format in the same
+source. The timestamps of such a format fit between those of the records around them. Mentioned timestamps nearly never do.
 """
 
 from __future__ import annotations
 
 import re
 from collections import Counter, defaultdict
-from typing import Final
+from itertools import accumulate, pairwise
+from typing import Final, NamedTuple
 
 from flocktime._backend import keyed_lines, keys_in_place
-from flocktime._logs.places import KEY_BYTES, NO_KEY, START, UNKNOWN, ZERO_KEY, Place, is_traceback, timestamps_in
-from flocktime._logs.prefixes import Splitter, find_splitter
+from flocktime._logs.places import (
+    KEY_BYTES,
+    NO_KEY,
+    START,
+    UNKNOWN,
+    ZERO_KEY,
+    Place,
+    evident_places,
+    is_traceback,
+    timestamps_in,
+)
+from flocktime._logs.prefixes import STREAMS, Splitter, by_source, find_splitter
 
 #: So many lines of a block show the usual place.
 _SAMPLE: Final = 200
@@ -26,8 +36,8 @@ _MIN_LINES: Final = 3
 _MAJORITY: Final = 4
 #: The sources of one file that are remembered. In a journal, each process is a source.
 _MAX_SOURCES: Final = 10_000
-#: A day, as a difference of two timestamps' integers.
-_SOON: Final = 86_400_000_000 << 60
+#: As a difference of two timestamps' integers.
+_SECOND: Final = 1_000_000 << 60
 #: Colours of a terminal, a byte-order mark where files were joined, and the zeros of a file that was truncated while it was open.
 _DECORATION: Final = re.compile(rb"\x1b\[[0-9;]*[A-Za-z]|\xef\xbb\xbf|\x00+")
 
@@ -59,23 +69,36 @@ class LogKeys:
         if len(self._sources) > _MAX_SOURCES:
             self._sources.clear()
             self._latest_of.clear()
-        names, texts, name = [], defaultdict[str, list[str]](list), ""
-        for line in block.decode("latin-1").split("\n"):
-            name, text = split(line) or (name, line)
-            names.append(name)
-            texts[name].append(text)
+        names, texts = by_source(block.decode("latin-1").split("\n"), split)
         own_keys = {}
         for name, its_texts in texts.items():
             column = self._sources[name].column(_undecorated("\n".join(its_texts).encode("latin-1", "replace")))
             own_keys[name] = iter([column[start : start + KEY_BYTES] for start in range(0, len(column), KEY_BYTES)])
-        keys, latest_of = [], self._latest_of
+        keys, previous = [], self.latest or NO_KEY
         for name in names:
             key = next(own_keys[name])
             if key == NO_KEY:
-                key = latest_of.get(name, NO_KEY)
-            latest_of[name] = key
+                key = self._continued(name, previous)
+            self._latest_of[name] = previous = key
             keys.append(key)
         return b"".join(keys)
+
+    def _continued(self, name: str, previous: bytes) -> bytes:
+        """The key of a line that has no timestamp. ``previous`` is the key of the line before it, of any source."""
+        latest = self._latest_of.get(name, NO_KEY)
+        if latest == NO_KEY or not self._sources[name].latest:
+            # A source without timestamps, such as a database: its lines keep their order among the others.
+            return max(latest, previous)
+        # Python prints an uncaught exception to stderr, long after the latest record there.
+        return previous if name in STREAMS and int(previous, 16) - int(latest, 16) > _SECOND else latest
+
+
+class _Line(NamedTuple):
+    """A line that has timestamps, with its position in the column."""
+
+    start: int
+    text: str
+    found: dict[Place, bytes]
 
 
 class _Source:
@@ -83,7 +106,8 @@ class _Source:
 
     def __init__(self) -> None:
         self._usual = UNKNOWN
-        self._latest = b""
+        #: The key of the latest record; empty before the first.
+        self.latest = b""
 
     def column(self, block: bytes) -> bytes:
         """The key of each line that has a timestamp of its own."""
@@ -94,56 +118,77 @@ class _Source:
             if usual != self._usual:
                 self._usual = usual
                 certain, undecided = keys_in_place(block, *usual.described())
-        column, previous, searched = bytearray(certain), self._latest, 0
-        for index, line in undecided:
-            start = index * KEY_BYTES
-            previous, searched = _last_key(bytes(column[searched:start]), previous), start
-            key = self._own_key(line.decode("latin-1"), previous)
-            if key not in (None, ZERO_KEY):  # a line from while the clock failed stays where it is
-                column[start : start + KEY_BYTES] = key
-        self._latest = _last_key(bytes(column[searched:]), previous)
+        column, others = bytearray(certain), []
+        for index, data in undecided:
+            text = data.decode("latin-1")
+            line = _Line(index * KEY_BYTES, text, timestamps_in(text))
+            if self._usual in line.found and (self._usual.kind == "first" or not is_traceback(text)):
+                _put(column, line, line.found[self._usual])
+            elif line.found:
+                others.append(line)
+        if others:
+            self._add_other_formats(column, others)
+        self.latest = _last_key(bytes(column), self.latest)
         return bytes(column)
 
-    def _own_key(self, line: str, previous: bytes) -> bytes | None:
-        found = timestamps_in(line)
-        usual = found.get(self._usual)
-        if is_traceback(line):  # or a record whose message or logger begins like an exception
-            is_record = usual and (self._usual.kind == "first" or _is_soon_after(usual, previous))
-            return usual if is_record else None
-        if usual:
-            return usual
-        for place, key in found.items():
-            if _is_evident(place, found):
-                return key
-        return next((key for key in found.values() if _is_soon_after(key, previous)), None)
+    def _add_other_formats(self, column: bytearray, lines: list[_Line]) -> None:
+        """Give keys to those of these lines that are records, although they have no timestamp in the usual place."""
+        starts = [line.start for line in lines]
+        gaps = [bytes(column[start:end]) for start, end in pairwise([0, *starts, len(column)])]
+        following = list(accumulate(reversed(gaps), lambda key, gap: gap.lstrip()[:KEY_BYTES] or key, initial=b""))[
+            ::-1
+        ]
+        members, fitting = defaultdict[Place, list[_Line]](list), Counter[Place]()
+        usual = self.latest  # the key of the latest record
+        previous: dict[Place, bytes] = {}  # and those in other places since
+        for line, gap, after in zip(lines, gaps, following[1:], strict=False):
+            if gap.strip():
+                usual, previous = _last_key(gap, usual), {}
+            if (place := self._candidate(line)) is not None:
+                key, before = line.found[place], previous.get(place, usual)
+                members[place].append(line)
+                fitting[place] += before < key and (
+                    not after or key < after or place in evident_places(line.text, line.found)
+                )
+                previous[place] = key
+        for place, its_lines in members.items():
+            is_plausible = place == START or place.is_named or self._is_variant(place) or len(its_lines) >= _MIN_LINES
+            if is_plausible and self._usual != UNKNOWN and 2 * fitting[place] > len(its_lines):
+                for line in its_lines:
+                    _put(column, line, line.found[place])
+
+    def _candidate(self, line: _Line) -> Place | None:
+        """The place that would have the line's own timestamp, if the line were a record."""
+        variants = [place for place in line.found if self._is_variant(place)]
+        if is_traceback(line.text):
+            return next(iter(variants), None)
+        return [*evident_places(line.text, line.found), *variants, *line.found][0]
+
+    def _is_variant(self, place: Place) -> bool:
+        """Whether a place differs from the usual one only in how its line begins, as it does if the format begins with a name."""
+        return place == self._usual or (
+            place.kind == self._usual.kind == "first" and place.where[1] == self._usual.where[1]
+        )
+
+
+def _put(column: bytearray, line: _Line, key: bytes) -> None:
+    if key != ZERO_KEY:  # a line from while the clock failed stays where it is
+        column[line.start : line.start + KEY_BYTES] = key
 
 
 def _undecorated(block: bytes) -> bytes:
     return _DECORATION.sub(b"", block) if b"\x1b" in block or b"\x00" in block or b"\xef" in block else block
 
 
-def _is_soon_after(key: bytes, previous: bytes) -> bool:
-    return bool(previous) and 0 < int(key, 16) - int(previous, 16) < _SOON
-
-
 def _last_key(column: bytes, default: bytes) -> bytes:
     return column.rstrip()[-KEY_BYTES:] or default
-
-
-def _is_evident(place: Place, found: dict[Place, bytes]) -> bool:
-    """Whether a timestamp is the line's own in any format."""
-    if place.kind != "logfmt" or not place.is_named:
-        return place == START or place.is_named
-    # The field is part of a message if the line has a later timestamp that is in no field.
-    in_fields = {key for other, key in found.items() if other.kind == "logfmt"}
-    return all(key <= found[place] or key in in_fields for key in found.values())
 
 
 def _usual_place(block: bytes, so_far: Place) -> Place:
     """The place in which most records of a block have a timestamp. ``so_far`` stays unless another place is far more common.
 
-    Of equally common places, the one with the latest timestamp of its line wins. Of the places of one timestamp, a field wins
-    over the end, and the end over the first, because a later message may mention a timestamp before it.
+    Of equally common places, the start wins, and then the one with the latest timestamp of its line wins. Of the places of one
+    timestamp, a field wins over the end, and the end over the first, because a later message may mention a timestamp before it.
     """
     lines = [line for line in block.decode("latin-1").split("\n") if line.strip()]
     stamped = [line for line in lines if "Z_" in line or "00" in line]
@@ -152,7 +197,7 @@ def _usual_place(block: bytes, so_far: Place) -> Place:
         found = timestamps_in(line)
         if not is_traceback(line):
             present.update(found.keys())
-            evident.update(place for place in found if _is_evident(place, found))
+            evident.update(evident_places(line, found))
             latest.update(place for place, key in found.items() if key == max(found.values()))
         elif line[0].isalpha():  # or a format such as "Orders: TIMESTAMP message"
             like_exceptions.update(place for place in found if place.kind == "first")
@@ -161,7 +206,7 @@ def _usual_place(block: bytes, so_far: Place) -> Place:
         if place in like_exceptions:
             return (like_exceptions[place] / _MAJORITY if so_far in (UNKNOWN, place) else 0,)
         weight = _MAJORITY if place == so_far or 2 * evident[place] > present[place] else 1
-        return weight * present[place], latest[place], place.kind == "logfmt", place.kind == "end"
+        return weight * present[place], place == START, latest[place], place.kind == "logfmt", place.kind == "end"
 
     best = max(present + like_exceptions, key=rank, default=so_far)
     if best in like_exceptions:

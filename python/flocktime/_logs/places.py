@@ -17,8 +17,8 @@ NO_KEY: Final = b" " * KEY_BYTES
 ZERO_KEY: Final = b"0" * KEY_BYTES
 
 _TEXT: Final = r"[0-9]{5}_[0-9-]{10}T[0-9:.]{15}Z_[0-9]{4}_[0-9a-f]{12}"
-#: Trace ids and checksums have 32 digits too, but only one in 300 has an epoch below 256 and a time after 1996.
-_HEX: Final = r"00[0-9a-f]{2}[3-9a-f][0-9a-f]{27}"
+#: Trace ids and checksums have 32 digits too, but only one in 5,000 has an epoch below 16 and a time after 1996.
+_HEX: Final = r"000[0-9a-f][3-9a-f][0-9a-f]{27}"
 _TIMESTAMP: Final = f"({_TEXT}|{_HEX})(?![0-9A-Za-z])"
 _ANYWHERE: Final = re.compile(f"(?<![0-9A-Za-z]){_TIMESTAMP}")
 _WHOLE: Final = re.compile(_TIMESTAMP).fullmatch
@@ -91,6 +91,16 @@ def timestamps_in(line: str) -> dict[Place, bytes]:
         if key := _key(timestamp):
             found[place] = max(key, found.get(place, b""))  # a line is later than what it mentions
     return found
+
+
+def evident_places(line: str, found: dict[Place, bytes]) -> list[Place]:
+    """The places of a line in which a timestamp is its own in any format: the start, and a field ``flocktime``."""
+    places = [place for place in found if place == START or place.is_named]
+    if any(place.kind == "logfmt" for place in places):
+        # That field is a part of a message if the line has a later timestamp outside all fields.
+        latest = max((_key(each[1]) or b"" for each in _ANYWHERE.finditer(_FIELD.sub("", line))), default=b"")
+        return [place for place in places if place == START or found[place] >= latest]
+    return places
 
 
 def _of_json(line: str) -> Iterator[tuple[Place, str]]:

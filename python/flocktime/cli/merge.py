@@ -21,7 +21,7 @@ DESCRIPTION: Final = """\
 Print the logs of several services as one, in causal order, with the name of its file before each line. The lines need timestamps
 of flocktime, in text or hexadecimal form: in plain text, JSON or logfmt, also behind the prefixes of Docker, Kubernetes and
 journald. Tracebacks stay with their record. Large logs are sorted in temporary files in TMPDIR. Exit code: 0 if all files were
-merged; 1 if a file has no timestamps or is unreadable; 2 if a file is missing."""
+merged; 1 if a file has no timestamps or is unreadable; 2 if a file is missing; 3 if the output cannot be written."""
 
 STDIN: Final = "-"
 _NO_TIMESTAMPS: Final = (

@@ -6,7 +6,6 @@ import logging
 import sys
 from contextlib import suppress
 from functools import cache, wraps
-from logging.handlers import SysLogHandler
 from typing import TYPE_CHECKING, Any
 
 from flocktime import ClockError, Timestamp
@@ -38,7 +37,7 @@ def stamp_logs(clock: Clock | Flock | None, *, prefix: bool = False) -> None:
 
     Args:
         clock: the clock of this process, or its flock. A later call replaces it, and ``None`` ends the stamping.
-        prefix: put the timestamp before each line that a stream, file or syslog handler writes, so that no format has to change.
+        prefix: put the timestamp before each line that a stream or file handler writes, so that no format has to change.
             Lines that show the timestamp already, and lines of JSON, stay as they are.
 
     Raises:
@@ -53,8 +52,7 @@ def stamp_logs(clock: Clock | Flock | None, *, prefix: bool = False) -> None:
     _has_prefix = prefix and clock is not None
     _wrap_handle()
     if _has_prefix:
-        _wrap_format(logging.StreamHandler)
-        _wrap_format(SysLogHandler)
+        _wrap_format()
 
 
 @cache
@@ -77,17 +75,17 @@ def _wrap_handle() -> None:
 
 
 @cache
-def _wrap_format(kind: Any) -> None:
+def _wrap_format() -> None:
     """Add the prefix in the handlers that write text. A formatter would also add it to the messages of queues and exporters."""
 
-    def format_with_prefix(self: logging.Handler, record: logging.LogRecord) -> Any:
-        line = super(kind, self).format(record)
+    def format_with_prefix(self: logging.StreamHandler[Any], record: logging.LogRecord) -> Any:
+        line = super(logging.StreamHandler, self).format(record)
         text = vars(record).get(FIELD)
         if _has_prefix and isinstance(line, str) and isinstance(text, str) and text not in line and not _is_json(line):
             return f"{text} {line}"
         return line
 
-    kind.format = format_with_prefix
+    logging.StreamHandler.format = format_with_prefix  # type: ignore[method-assign, assignment]
 
 
 def _is_json(line: str) -> bool:

@@ -134,7 +134,7 @@ fn first_timestamp(line: &[u8]) -> Option<(usize, Timestamp)> {
 fn timestamp_at(line: &[u8], start: usize) -> Option<(Timestamp, usize)> {
     let (timestamp, length) = match &line[start..] {
         text @ [_, _, _, _, _, b'_', ..] => (str::from_utf8(text.get(..TEXT)?).ok()?.parse().ok()?, TEXT),
-        hex @ [b'0', b'0', _, _, b'3'..=b'f', ..] => (Timestamp::from_hex_digits(hex.get(..KEY)?)?, KEY),
+        hex @ [b'0', b'0', b'0', _, b'3'..=b'f', ..] => (Timestamp::from_hex_digits(hex.get(..KEY)?)?, KEY),
         _ => return None,
     };
     let end = start + length;
