@@ -141,7 +141,7 @@ def test_databases_have_the_same_results(kind: str, window: Any, postgres: str, 
                 assert found == expected, seed
 
 
-@pytest.mark.parametrize("wrong", ["n/a", b"5", [], {}, "1_000", "5 bar", "1e999999999"], ids=repr)
+@pytest.mark.parametrize("wrong", ["-", b"5", [], {}, "1_000", "5 bar", "1e999999999"], ids=repr)
 @pytest.mark.parametrize("place", [0, 2])
 def test_only_the_wrong_value_is_missing(wrong: Any, place: int) -> None:
     """A value that is no number changes no result. It goes to aside, unless it could begin a column of its own kind."""

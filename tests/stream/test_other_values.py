@@ -12,7 +12,9 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
+import pyarrow.csv
 import pytest
+from pandas._libs.parsers import STR_NA_VALUES
 
 import flocktime.stream as fs
 from flocktime.stream._extremes import warn_compared_as_text, warn_skipped
@@ -63,13 +65,20 @@ def test_comparable_values_have_the_extremes_of_python(values: list[Any], window
 
 @WINDOWS
 def test_text_that_shows_numbers_is_compared_as_numbers(window: Any) -> None:
-    """Empty cells and NaN are missing, and a placeholder goes to aside, wherever they are."""
-    for order in permutations(["10", "9.5", "", "nan", "n/a"]):
-        if order[0] != "n/a":  # a session would begin later
+    """Empty cells, NaN and the markers of pandas are missing, and a dash goes to aside, wherever they are."""
+    for order in permutations(["10", "9.5", "", "n/a", "-"]):
+        if order[0] != "-":  # a session would begin later
             found, asides = folded(order, EXTREMES, window)
-            assert (repr(found), asides) == ("{'least': 9.5, 'most': 10, 'n': 4}", ["n/a"])
-    assert folded(["NA", "10", "9"], EXTREMES) == ({"least": 9, "most": 10, "n": 2}, ["NA"])
+            assert (repr(found), asides) == ("{'least': 9.5, 'most': 10, 'n': 4}", ["-"])
+    assert folded(["NA", "10", "9"], EXTREMES) == ({"least": 9, "most": 10, "n": 3}, [])
     assert folded(["", " "], EXTREMES) == ({"least": None, "most": None, "n": 2}, [])
+
+
+def test_the_markers_of_pandas_and_arrow_are_missing() -> None:
+    """Their rows count, and no numeric fold sees them."""
+    markers = sorted({*STR_NA_VALUES, *pyarrow.csv.ConvertOptions().null_values})
+    found, asides = folded([*markers, "4", " NA ", "8"], EXTREMES | TOTALS)
+    assert (found, asides) == ({"least": 4, "most": 8, "n": len(markers) + 3, "total": 12, "mean": 6}, [])
 
 
 def test_text_may_have_missing_values_and_placeholders() -> None:

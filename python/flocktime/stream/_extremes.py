@@ -13,8 +13,8 @@ from typing import Any, Final, NamedTuple
 
 from flocktime.stream.columns import number, unlimited
 
-#: What exports write instead of a number. It is no reason to compare the numbers of a column as text.
-PLACEHOLDERS: Final = ("#N/A", "-", "<NA>", "N/A", "NA", "NULL", "None", "n/a", "null")
+#: Some exports write this instead of a number. It is no reason to compare the numbers of a column as text.
+DASH: Final = "-"
 
 IsBefore = Callable[[Any, Any], Any]
 
@@ -26,7 +26,7 @@ class Readings(NamedTuple):
     value: Any
     #: The first of the numbers that the texts show; ``None`` if they show none.
     number: Any
-    #: Whether each value is text that shows a number or is empty.
+    #: Whether each value is text that shows a number or a missing one.
     is_numeric: bool
 
 
@@ -52,7 +52,7 @@ def _is_comparable(value: Any, state: Any, is_before: IsBefore) -> bool:
         return False
     if isinstance(value, str):
         is_text = state is not None and not state.is_numeric
-        return is_text or value.strip() not in PLACEHOLDERS
+        return is_text or value.strip() != DASH
     try:
         bool(is_before(value, value if state is None else state.value))
     except (TypeError, ValueError):  # a dictionary has no order, and the comparison of arrays no truth value

@@ -15,6 +15,7 @@ from flocktime._common.errors import _show
 
 __all__ = [
     "EXACT",
+    "MISSING",
     "NUMBERS",
     "check_column",
     "getter",
@@ -32,6 +33,27 @@ Column = str | Callable[[Any], Any]
 NUMBERS: Final = frozenset((int, float))
 #: How ``Decimal`` is calculated with, whatever precision the program has set. More digits would take much memory.
 EXACT: Final = Context(prec=1_000)
+#: The texts that stand for a missing number: an empty cell, and the markers that ``read_csv`` of pandas and Arrow know, beside
+#: NaN.
+MISSING: Final = frozenset(
+    (
+        "",
+        "#N/A",
+        "#N/A N/A",
+        "#NA",
+        "-1.#IND",
+        "-1.#QNAN",
+        "1.#IND",
+        "1.#QNAN",
+        "<NA>",
+        "N/A",
+        "NA",
+        "NULL",
+        "None",
+        "n/a",
+        "null",
+    )
+)
 
 
 def check_column(name: str, column: Any) -> None:
@@ -115,8 +137,8 @@ def number(value: Any) -> Any:
         return value if value == value else None  # noqa: PLR0124  # NaN
     value = unlimited(value)
     if isinstance(value, str):
-        if not value.strip():
-            return None  # an empty cell of a CSV file
+        if value.strip() in MISSING:
+            return None
         try:
             found = number_of_text(value)
         except ValueError as error:

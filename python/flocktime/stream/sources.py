@@ -169,7 +169,12 @@ def _log_some() -> Callable[[Aside], None]:
     def log(aside: Aside) -> None:
         counts[aside.reason] += 1
         if str(counts[aside.reason]).rstrip("0") == "1":
-            _log.warning("%s record, number %d of them: %s", aside.reason, counts[aside.reason], _described(aside))
+            _log.warning(
+                "%s record, number %d of them: %s",
+                aside.reason,
+                counts[aside.reason],
+                f"{_described(aside)}. Pass aside= to receive such records",
+            )
 
     return log
 
@@ -177,6 +182,8 @@ def _log_some() -> Callable[[Aside], None]:
 def _described(aside: Aside) -> str:
     """What is known about an aside, without its record: that may be long or secret."""
     found = [] if aside.position is None else [f"position {aside.position}"]
+    if (partition := getattr(aside, "partition", None)) is not None:  # from Kafka
+        found.insert(0, f"partition {partition}")
     if aside.lead is not None:
         found.append(f"time {abs(aside.lead):.6g} s {'after' if aside.lead > 0 else 'before'} its arrival")
     if aside.windows:
@@ -184,4 +191,4 @@ def _described(aside: Aside) -> str:
         found.append(f"missing in the window from {start} to {end}" + f" and {len(others)} more" * bool(others))
     if aside.error is not None:
         found.append(f"{type(aside.error).__name__}: {_line(aside.error)}")
-    return ", ".join(found) + ". Pass aside= to receive such records"
+    return ", ".join(found)

@@ -6,8 +6,8 @@ from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
 from typing import Any, Final
 
-from flocktime.stream._extremes import PLACEHOLDERS
-from flocktime.stream.columns import Column
+from flocktime.stream._extremes import DASH
+from flocktime.stream.columns import MISSING, Column
 from flocktime.stream.folds import _Count, _Max, _Mean, _Min, _Sum
 from flocktime.stream.query import Query
 from flocktime.stream.times import UNITS, _units, microseconds
@@ -22,7 +22,7 @@ _TEXT: Final = "CAST({} AS VARCHAR)"
 _IS_TEXT: Final = "CAST(pg_typeof({}) AS VARCHAR) ~ '.*(text|char|enum|json).*'"
 #: It compares text, because a column may have a type without NaN, such as an interval.
 _NOT_NAN: Final = f"LOWER({_TEXT}) NOT IN ('nan', '-nan')"
-_NO_VALUES: Final = ", ".join(f"'{text}'" for text in ("", *PLACEHOLDERS))
+_NO_VALUES: Final = ", ".join(f"'{text}'" for text in sorted({DASH, *MISSING}))
 _NUMBER: Final = "^ *[-+]*(([0-9]+[.]*[0-9]*|[.][0-9]+)(e[-+]*[0-9]+)*|nan|inf|infinity) *$"
 #: Whether the whole column is text that shows numbers.
 _IS_NUMERIC_TEXT: Final = (
