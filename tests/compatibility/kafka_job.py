@@ -3,8 +3,10 @@
 from __future__ import annotations
 
 import json
+import sys
 from collections.abc import Callable, Iterator
-from contextlib import closing, contextmanager, suppress
+from concurrent.futures import Future
+from contextlib import ExitStack, closing, contextmanager, suppress
 from types import SimpleNamespace
 from typing import Any
 from unittest import mock
@@ -29,9 +31,11 @@ def _message(offset: int) -> SimpleNamespace:
     )
 
 
-def _answer(value: object) -> dict[str, SimpleNamespace]:
-    """The answer of an ``AdminClient``: a future for each topic."""
-    return {TOPIC: SimpleNamespace(result=lambda: value)}
+def _answer(value: object, asked: object = TOPIC) -> dict[Any, Future[Any]]:
+    """The answer of an ``AdminClient``: a future for what was asked."""
+    future: Future[Any] = Future()
+    future.set_result(value)
+    return {asked: future}
 
 
 class Drained(Exception):
@@ -53,14 +57,14 @@ class Broker:
         return _answer({name: SimpleNamespace(value=value) for name, value in SETTINGS.items()})
 
     def describe_topics(self, *_: object, **__: object) -> object:
-        return _answer(SimpleNamespace(topic_id=TOPIC_ID))
+        return _answer(SimpleNamespace(topic_id=TOPIC_ID, partitions=[SimpleNamespace(id=0)]))
 
     def subscribe(self, _topics: list[str], on_assign: Callable[..., None], **_: object) -> None:
         on_assign(self, [SimpleNamespace(topic=TOPIC, partition=0)])
 
     def committed(self, *_: object, **__: object) -> list[SimpleNamespace]:
         commit = self.commit or {"offset": -1001, "metadata": None, "leader_epoch": None}
-        return [SimpleNamespace(topic=TOPIC, partition=0, **commit)]
+        return [SimpleNamespace(topic=TOPIC, partition=0, error=None, **commit)]
 
     def get_watermark_offsets(self, *_: object, **__: object) -> tuple[int, int]:
         return 0, self._end
@@ -68,11 +72,19 @@ class Broker:
     def offsets_for_times(self, partitions: list[Any], *_: object, **__: object) -> list[SimpleNamespace]:
         return [SimpleNamespace(offset=sum(time_ms < partitions[0].offset for time_ms in TIMES_MS))]
 
+    def list_offsets(self, request: dict[Any, Any], **_: object) -> object:
+        [(partition, spec)] = request.items()
+        latest, earliest = -1, -2
+        before = sum(time_ms < spec._value for time_ms in TIMES_MS)
+        return _answer(SimpleNamespace(offset={latest: self._end, earliest: 0}.get(spec._value, before)), partition)
+
     def incremental_assign(self, partitions: list[Any]) -> None:
         self._position = partitions[0].offset
 
-    def consume(self, *_: object, **__: object) -> list[SimpleNamespace]:
+    def consume(self, _count: int, timeout: float) -> list[SimpleNamespace]:
         if self._position == self._end:
+            if timeout == 0:  # the job is busy, and only keeps its membership
+                return []
             raise Drained
         offsets, self._position = range(self._position, self._end), self._end
         return [_message(offset) for offset in offsets]
@@ -96,11 +108,12 @@ def running(broker: Broker) -> Iterator[Iterator[Any]]:
 
     query = fs.Stream(time="at", unit="ms", max_delay=5).window(fs.Tumbling(60), by="pump").agg(n=fs.count())
     config = {"bootstrap.servers": "", "group.id": "minutes"}
-    with (
-        mock.patch.multiple(kafka, Consumer=lambda _: broker, AdminClient=lambda _: broker),
-        closing(kafka.results(query, config, TOPIC)) as results,
-    ):
-        yield results
+    modules = [module for name, module in sys.modules.items() if name.startswith(kafka.__name__)]
+    with ExitStack() as stack:
+        for module in modules:
+            for client in {"Consumer", "AdminClient"} & vars(module).keys():
+                stack.enter_context(mock.patch.object(module, client, lambda _: broker))
+        yield stack.enter_context(closing(kafka.results(query, config, TOPIC)))
 
 
 def commit_within_a_window() -> dict[str, Any] | None:

@@ -141,8 +141,10 @@ def test_kafka_job_resumes(file: Path) -> None:
 
 @stored("kafka.json")
 def test_kafka_commit_is_the_same(file: Path) -> None:
-    """A job commits the same offset and metadata, so a member of that release can take the partition over."""
-    assert kafka_job.commit_within_a_window() == json.loads(file.read_text())
+    """A job commits the same offset and fields, so a member of that release can take over. It ignores further fields."""
+    found, stored = kafka_job.commit_within_a_window(), json.loads(file.read_text())
+    fields = stored["metadata"].split()
+    assert {**found, "metadata": found["metadata"].split()[: len(fields)]} == {**stored, "metadata": fields}
 
 
 @stored("kafka.json")

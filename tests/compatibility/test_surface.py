@@ -81,7 +81,8 @@ def test_a_missing_group_is_reported() -> None:
 
 def test_a_missing_package_is_an_error(monkeypatch: pytest.MonkeyPatch) -> None:
     """A module whose third-party package is absent cannot be compared, so it is never skipped."""
-    monkeypatch.delitem(sys.modules, "flocktime.stream.kafka", raising=False)
+    for name in [name for name in sys.modules if name.startswith("flocktime.stream.kafka")]:
+        monkeypatch.delitem(sys.modules, name)
     monkeypatch.setitem(sys.modules, "confluent_kafka", None)
     with pytest.raises(ModuleNotFoundError, match="confluent_kafka"):
         imported("flocktime.stream.kafka")

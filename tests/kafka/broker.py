@@ -20,10 +20,15 @@ SETTINGS = """\
 process.roles={roles}
 node.id={number}
 controller.quorum.voters=1@127.0.0.1:{controller}
-listeners=PLAINTEXT://127.0.0.1:{port}{listener}
-advertised.listeners=PLAINTEXT://127.0.0.1:{port}
+listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:{login}{listener}
+advertised.listeners=PLAINTEXT://127.0.0.1:{port},LOGIN://127.0.0.1:{login}
 controller.listener.names=CONTROLLER
-listener.security.protocol.map=PLAINTEXT:PLAINTEXT,CONTROLLER:PLAINTEXT
+listener.security.protocol.map=PLAINTEXT:PLAINTEXT,LOGIN:SASL_PLAINTEXT,CONTROLLER:PLAINTEXT
+sasl.enabled.mechanisms=OAUTHBEARER
+listener.name.login.oauthbearer.sasl.jaas.config=org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule \
+required unsecuredLoginStringClaim_sub="broker";
+authorizer.class.name=org.apache.kafka.metadata.authorizer.StandardAuthorizer
+super.users=User:ANONYMOUS
 inter.broker.listener.name=PLAINTEXT
 log.dirs={folder}/data
 offsets.topic.replication.factor={replicas}
@@ -86,8 +91,10 @@ class Node:
 class Broker:
     """Apache Kafka, which takes a topic for each test. The first of its nodes is the controller too."""
 
-    def __init__(self, addresses: list[str], nodes: list[Node]) -> None:
+    def __init__(self, addresses: list[str], nodes: list[Node], login_address: str) -> None:
         self.address, self.nodes = ",".join(addresses), nodes
+        #: It takes unsigned tokens, whose users have only the rights that a test gives them.
+        self.login_address = login_address
         self.admin = AdminClient({"bootstrap.servers": self.address, "log_level": 0})
 
     def is_ready(self) -> bool:
@@ -121,10 +128,14 @@ class Broker:
         [done] = self.admin.delete_records([TopicPartition(topic, partition, offset)]).values()
         done.result()
 
-    def send(self, topic: str, events: Iterable[Event], **config: Any) -> None:
-        """Send messages in this order; values that are no bytes as JSON."""
+    def send(self, topic: str, events: Iterable[Event], transaction: str | None = None, **config: Any) -> None:
+        """Send messages in this order; values that are no bytes as JSON. A ``transaction`` ends by "commit" or "abort"."""
+        config |= {"transactional.id": topic} if transaction else {}
         ordered = {"enable.idempotence": True}  # otherwise a message that is sent again may come after later ones
         producer = Producer({"bootstrap.servers": self.address, "linger.ms": 5, **ordered, **config})
+        if transaction:
+            producer.init_transactions(60)
+            producer.begin_transaction()
         for partition, value, ms in events:
             data = value if isinstance(value, bytes | None) else json.dumps(value)
             while True:
@@ -133,6 +144,8 @@ class Broker:
                     break
                 producer.poll(0.1)
         assert producer.flush(60) == 0
+        if transaction:
+            getattr(producer, f"{transaction}_transaction")(60)
 
     def positions(self, topic: str, group: str) -> list[int]:
         """What a group has committed for each partition; a negative number for nothing."""
@@ -161,8 +174,9 @@ class Broker:
 def started(folder: Path, jars: str, replicas: int = 1) -> Iterator[Broker]:
     """Run brokers that all have each partition. The heap of each one has 256 MB."""
     with ExitStack() as sockets:
-        servers = [sockets.enter_context(create_server(("127.0.0.1", 0))) for _ in range(replicas + 1)]
-        controller, *ports = (server.getsockname()[1] for server in servers)
+        servers = [sockets.enter_context(create_server(("127.0.0.1", 0))) for _ in range(2 * replicas + 1)]
+        controller, *others = (server.getsockname()[1] for server in servers)
+        ports, logins = others[:replicas], others[replicas:]
 
     def tool(name: str, *arguments: str) -> list[str]:
         quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"
@@ -180,11 +194,13 @@ def started(folder: Path, jars: str, replicas: int = 1) -> Iterator[Broker]:
                 roles, listener = "broker,controller", f",CONTROLLER://127.0.0.1:{controller}"
             settings = own / "server.properties"
             values = {"number": number, "port": port, "controller": controller, "folder": own, "replicas": replicas}
-            settings.write_text(SETTINGS.format(roles=roles, listener=listener, **values), encoding="utf-8")
+            settings.write_text(
+                SETTINGS.format(login=logins[number - 1], roles=roles, listener=listener, **values), encoding="utf-8"
+            )
             form = tool("kafka.tools.StorageTool", "format", f"--cluster-id={cluster}", "-c", str(settings))
             subprocess.run(form, check=True, stdout=subprocess.DEVNULL)
             nodes.append(Node(own, tool("kafka.Kafka", str(settings))))
-        broker = Broker([f"127.0.0.1:{port}" for port in ports], nodes)
+        broker = Broker([f"127.0.0.1:{port}" for port in ports], nodes, f"127.0.0.1:{logins[0]}")
         until(broker.is_ready, broker.log)
         yield broker
     finally:

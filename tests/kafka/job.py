@@ -36,6 +36,7 @@ class Settings:
     max_lead: float = 5
     lateness: float = 0
     fails: float = 0  # the probability that the database refuses a transaction
+    has_callbacks: bool = False  # for statistics, commits and the client's log
     is_away: str = ""  # a file: as long as it exists, the schema registry is away
 
     def query(self, arrival: str | None = None) -> fs.Query:
@@ -55,6 +56,10 @@ def main(settings: Settings) -> None:
 
     def aside(found: fs.Aside) -> None:
         print("aside", found.reason, found.position, found.windows, found.error, flush=True)
+
+    if settings.has_callbacks:
+        settings.config |= {"stats_cb": len, "statistics.interval.ms": 50, "on_commit": lambda *_: None}
+        settings.config |= {"logger": logging.Logger("client", logging.CRITICAL), "debug": "cgrp"}
 
     with psycopg.connect(settings.database, autocommit=True) as database:
         upsert = UPSERT.format(settings.table)

@@ -47,7 +47,10 @@ def test_the_programs(
     tmp_path: Path,
     processes: list[subprocess.Popen[bytes]],
 ) -> None:
-    """Two processes share a topic. One is frozen until the other has its partitions, wakes up, and changes no result."""
+    """Two processes share a topic. One is frozen until the other has its partitions, wakes up, and changes no result.
+
+    Both get past tombstones and records without a usable key.
+    """
     database, topic = f"host={postgres} user=postgres", f"readings-{table}"
     program = tmp_path / "program.py"
     changes = [("localhost:9092", broker.address), ("dbname=plant", database), ('"readings"', f'"{topic}"')]
@@ -78,7 +81,14 @@ def test_the_programs(
                 Event(i % 2, {"pump": pump, "at": minute + i % 8 * 7000, "bar": i % 7}, minute + i % 8 * 7000)
             )
             expected[pump, minute] += i % 7
-        broker.send(topic, events)
+        faulty = [
+            None,
+            b"{",
+            {"pump": None, "at": begin, "bar": 1},
+            {"pump": "\0", "at": begin, "bar": 1},
+            {"pump": "p0"},
+        ]
+        broker.send(topic, [*(Event(0, value, events[0].ms) for value in faulty), *events])
 
     def is_right() -> bool:
         with suppress(psycopg.errors.UndefinedTable), psycopg.connect(database) as connection:

@@ -313,7 +313,7 @@ def test_settings_of_the_topic(broker: Broker, settings: Settings, caplog: pytes
         return [record.getMessage() for record in caplog.records if "--add-config" in record.getMessage()]
 
     found = [line.rpartition(" ")[2] for line in check()]
-    assert found == ["retention.ms=87017000", "message.timestamp.after.max.ms=5000"]
+    assert found == ["retention.ms=87017000", "message.timestamp.type=LogAppendTime"]
     for setting in found:
         correct(setting)
     assert check() == []
@@ -345,7 +345,7 @@ def test_metrics(broker: Broker, settings: Settings) -> None:
     run()
     position, lag, replay = scrapes[-1]
     assert (position or 0) + (lag or 0) == 12_000
-    assert scrapes[0] == [0, 0, 0]
+    assert scrapes[0] == [0, 12_000, 0]
     assert lag
     assert not replay
     scrapes.clear()
@@ -406,7 +406,7 @@ def test_a_message_from_the_future(broker: Broker, settings: Settings, start: St
 def test_compacted_topics_are_refused(broker: Broker, settings: Settings) -> None:
     """Their messages disappear, and windows would lack them in silence."""
     broker.create(settings.topic, cleanup_policy="compact,delete")
-    with pytest.raises(ValueError, match="is compacted, and loses messages: .* --add-config cleanup.policy=delete"):
+    with pytest.raises(ValueError, match="is compacted, .* Do not change the policy of this one: retention would"):
         next(results(settings.query(), settings.config, settings.topic))
 
 
@@ -456,11 +456,12 @@ def test_kills_and_freezes(
     protocol: str, broker: Broker, settings: Settings, start: Start, rng: Random, campaign: bool
 ) -> None:
     """Three members are killed, frozen until others have their partitions, and refused by the database: no window is wrong.
+    No member ends for another reason, although the client calls back all the time.
 
     Half of the partitions have timestamps that are 30 s old. Messages pause while a member is killed or frozen.
     """
     broker.create(settings.topic, 6)
-    settings.lateness, settings.fails = 5, 0.02
+    settings.lateness, settings.fails, settings.has_callbacks = 5, 0.02, True
     del settings.config["group.instance.id"]
     if protocol == "consumer":
         del settings.config["session.timeout.ms"], settings.config["heartbeat.interval.ms"]
@@ -469,6 +470,8 @@ def test_kills_and_freezes(
 
     def has_caught_up() -> bool:
         """Start again what has ended, and ask Kafka whether all messages are acknowledged."""
+        for job, output in jobs:
+            assert job.poll() in (None, -signal.SIGKILL) or "the database is away" in output(), output()
         jobs[:] = [start(settings) if job[0].poll() is not None else job for job in jobs]
         return sum(max(0, each) for each in broker.positions(settings.topic, settings.config["group.id"])) == len(
             events

@@ -286,7 +286,7 @@ class Largest:
 @pytest.mark.parametrize("triggers", [{}, {"lateness": 9}, {"early": fs.Count(1)}], ids=repr)
 def test_a_merge_that_raises_is_none(triggers: dict[str, Any]) -> None:
     """Its pane has ``None`` for that fold alone, ``aside`` gets the error, and all other windows and records are counted."""
-    values: list[Any] = ["n/a", 5, 7]
+    values: list[Any] = ["-", 5, 7]
     records = [
         {"at": at, "received": at, "key": key, "value": value} for key in "ab" for at, value in enumerate(values)
     ]
@@ -306,7 +306,7 @@ def test_a_merge_that_raises_costs_the_same_in_each_window() -> None:
 
     def steps(size: int) -> int:
         run = STREAM.window(fs.Sliding(size, every=1)).agg(most=Largest()).start()
-        run.feed({"at": at, "received": at, "value": value} for at, value in enumerate(["n/a", 5]))
+        run.feed({"at": at, "received": at, "value": value} for at, value in enumerate(["-", 5]))
         return count_steps(run.finish)
 
     assert steps(200) < 11 * steps(20)

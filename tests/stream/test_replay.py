@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import threading
 from datetime import UTC, datetime, timedelta
 from typing import Any, NamedTuple
 
@@ -12,7 +13,11 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import flocktime.stream as fs
-from flocktime.stream.kafka import LASTING, Partition, RecordsDeleted, _patient, horizon
+from flocktime.stream.kafka import Partition, RecordsDeleted, horizon, results
+from flocktime.stream.kafka._commits import Commit
+from flocktime.stream.kafka._pace import MOST, Pace
+from flocktime.stream.kafka._partition import Checkpoint
+from flocktime.stream.kafka._topic import LASTING, Topic
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, outcomes, queries
 
 
@@ -68,8 +73,140 @@ def test_a_restart_anywhere_changes_no_result(query: fs.Query, log: Log, data: s
     size = data.draw(st.integers(1, 40))
     found = [outcome for first in range(start, len(sent), size) for outcome in again.feed(sent[first : first + size])]
     if cut < len(sent):
-        assert found == whole.feed(sent[cut:])
-        assert again.silent(10**9) == whole.silent(10**9)
+        assert without_early(found) == without_early(whole.feed(sent[cut:]))
+        assert without_early(again.silent(10**9)) == without_early(whole.silent(10**9))
+
+
+def without_early(found: list[Any]) -> list[Any]:
+    """A restart does not know which panes silence has shown, so it cannot name them in ``replaces``."""
+    return [each._replace(replaces=()) if isinstance(each, fs.Pane) else each for each in found]
+
+
+def panes_of(found: list[Any]) -> list[fs.Pane]:
+    return [each for each in without_early(found) if isinstance(each, fs.Pane)]
+
+
+@EXAMPLES
+@given(queries(ALIGNED), logs(), st.data())
+def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log, data: st.DataObject) -> None:
+    """After two restarts with deleted messages, each pane is right. If no open window needed them, none is missing either.
+
+    Some messages are unusable, and the timestamps of the producers need not ascend.
+    """
+    faults = st.sampled_from([{}, {}, {}, {"record": None}, {"ms": 0}])
+    sent = [message._replace(**data.draw(faults)) for message in messages(log)]
+    cuts = sorted(data.draw(st.tuples(*[st.integers(0, len(sent))] * 2)))
+    reader, commit, position, low, found, has_lost = partition(query), None, 0, 0, [], False
+    for end in [*cuts, len(sent)]:
+        if commit is not None:
+            low = data.draw(st.integers(low, position))
+            needed = commit.clock - horizon(query)[0]
+            start = next((message.at for message in sent[low:position] if message.ms >= needed), position)
+            has_lost |= commit.has_lost_messages(low, start)
+            reader = partition(query, start=start, before_ms=commit.greatest_unread(low, start, needed))
+            reader._resume(position, None, commit)
+        if unread := sent[reader.position : end]:
+            *outcomes, checkpoint = reader._feed(unread)
+            found += outcomes
+            commit, position = Commit.parse(str(reader._commit(checkpoint, "id")), ""), end
+    expected = panes_of(partition(query).feed(sent)) if sent else []
+    if has_lost:
+        assert all(pane in expected for pane in panes_of(found))
+    else:
+        assert panes_of(found) == expected
+
+
+COUNTS = fs.Stream(time="at", unit="ms", max_delay=1, max_lead=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())
+
+
+def reading(offset: int, second: int, **fields: Any) -> Message:
+    return Message(offset, second * 1000, {"at": second * 1000, "key": "a", **fields})
+
+
+def test_old_messages_are_not_needed() -> None:
+    """The commit names the first message that the open window may need, and a time that no earlier message exceeds."""
+    one = Partition(COUNTS, lambda value: value)
+    checkpoint = one._feed([reading(offset, second) for offset, second in enumerate([1, 5, 18, 19, 22, 25])])[-1]
+    assert one._commit(checkpoint, "id") == Commit("id", 25_000, 25_000, 3, 18_000)
+
+
+@pytest.mark.parametrize("value", [None, {"no": "time"}])
+def test_an_unusable_message_moves_the_log_clock(value: Any) -> None:
+    """It closes a window. For cd68a89 it does not, so that version's clock stays, and an upgrade emits the window."""
+
+    def decode(value: Any) -> Any:
+        return {**value}
+
+    sent = [reading(0, 1), Message(1, 30_000, value)]
+    one = Partition(COUNTS, decode)
+    *outcomes, checkpoint = one._feed(sent)
+    assert [(pane.start, pane.index) for pane in panes_of(outcomes)] == [(0, 2)]
+    assert one._commit(checkpoint, "id")[:3] == ("id", 1_000, 30_000)
+    upgraded = Partition(COUNTS, decode)
+    upgraded._resume(2, None, Commit.parse("flocktime/1 id 1000", ""))
+    assert upgraded.feed(sent) == panes_of(outcomes)
+
+
+def test_a_message_has_any_number_of_records() -> None:
+    """A skipped message moves the log clock, a message that fails halfway counts not at all, and one checkpoint follows each."""
+
+    def records(message: Message) -> Any:
+        for key in message.value()["keys"]:
+            yield {"at": message.ms, "key": key.lower()}
+
+    late = (
+        fs.Stream(time=lambda _: 0, unit="ms", max_delay=1)
+        .window(fs.Tumbling(10), by="key", lateness=60)
+        .agg(n=fs.count())
+    )
+    sent = [reading(0, 1, keys="ab"), reading(1, 2, keys=["a", 5]), reading(2, 20, keys=""), reading(3, 21, keys="aa")]
+    found = Partition(late, json.loads, records=records)._feed(sent)
+    shown = [
+        each.position if isinstance(each, Checkpoint | fs.Aside) else (each.key, each.value["n"]) for each in found
+    ]
+    assert shown == [1, 2, ("a", 1), ("b", 1), 3, ("a", 2), ("a", 3), 4, 4]
+
+
+def test_a_result_replaces_what_silence_has_shown() -> None:
+    """A sink that deletes the replaced panes keeps one pane of the window."""
+    one = Partition(COUNTS, lambda value: value)
+    one.feed([reading(0, 1)])
+    [early] = one.silent(10**6)
+    [final] = one.feed([reading(1, 30)])
+    assert (early.kind, final.kind, final.replaces) == ("early", "on-time", (early,))
+
+
+@pytest.mark.parametrize(
+    ("fixed_s", "each_s", "longest_s", "least"),
+    [(0, 1e-7, 0.5, MOST), (0.001, 0.031, 0.5, 4), (0.6, 1e-5, 2.5, MOST), (0, 40, 100, 1)],
+)
+def test_steps_fit_the_sink(fixed_s: float, each_s: float, longest_s: float, least: int) -> None:
+    """They are short for a sink that is slow for each pane, and large for one that is slow for each call."""
+    pace = Pace(limit_s=100)
+    for _ in range(30):
+        pace.took(fixed_s + each_s * pace.size, pace.size)
+    assert pace.size >= least
+    assert fixed_s + each_s * pace.size <= longest_s
+
+
+async def _awaited(_: Any) -> None:
+    pass
+
+
+@pytest.mark.parametrize(
+    ("arguments", "error", "message"),
+    [
+        ({"topic": ["a", "b"]}, TypeError, "once for each topic"),
+        ({"topic": "^readings-.*"}, ValueError, "once for each topic"),
+        ({"aside": _awaited}, TypeError, "aside is a coroutine function"),
+        ({"decode": bytes, "records": list}, TypeError, "not both"),
+        ({"stop": True}, TypeError, "threading.Event"),
+    ],
+)
+def test_wrong_arguments(arguments: dict[str, Any], error: type[Exception], message: str) -> None:
+    """They are refused by the call, before anything connects."""
+    with pytest.raises(error, match=message):
+        results(COUNTS, {}, **{"topic": "readings", **arguments})
 
 
 @EXAMPLES
@@ -128,7 +265,8 @@ def test_a_refused_permission_is_reported_at_once(code: int) -> None:
             raise errors.pop()
         return "answer"
 
-    with pytest.raises(KafkaException):
-        _patient(request)
+    topic = Topic("readings", {"log_level": 0}, threading.Event())
+    with pytest.raises(KafkaException, match=f"topic 'readings' on None: .*{LASTING[code]}"):
+        topic.patiently(request)
     assert not errors
-    assert _patient(request) == "answer"
+    assert topic.patiently(request) == "answer"

@@ -105,6 +105,10 @@ class Aligned(Panes):
         number = int((clock - delay) // self.step)
         return number + bool((number + 1) * self.step + delay <= clock)  # 2.3 - 0.3 is a little less than 2
 
+    def oldest_start(self, clock: Any) -> Any:
+        """When the oldest window begins that still takes records at this time of the log clock."""
+        return (self._passed(clock, self.keep) + 1 - self._count) * self.step
+
     def _untracked(self, key: Any, numbers: range) -> int:
         """How many more windows must be remembered for a new aggregate, beside itself."""
         return sum(key not in self._tracked.get(each, ()) for each in numbers) if self._count > 1 else 0

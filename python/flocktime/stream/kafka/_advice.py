@@ -1,0 +1,47 @@
+"""Compares the settings of a topic with what a query needs. No advice deletes anything."""
+
+from __future__ import annotations
+
+import logging
+from typing import Any, Final
+
+from flocktime.stream.kafka._partition import horizon
+from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.query import Query
+
+_DAY_MS: Final = 86_400_000
+
+_log: Final = logging.getLogger("flocktime.stream")
+
+
+def check_settings(topic: Topic, query: Query) -> None:
+    """Log a warning, with the command that corrects it, for each setting that puts results at risk.
+
+    Raises:
+        ValueError: the topic is compacted.
+    """
+    settings = topic.settings()
+    if settings is None:
+        _log.info("the settings of %s are not checked, because the login lacks the right DescribeConfigs", topic.name)
+        return
+    if "compact" in settings.get("cleanup.policy", ""):
+        raise ValueError(
+            f"{topic.name} is compacted, and loses messages that windows need. Send the events to a topic that is not compacted. "
+            "Do not change the policy of this one: retention would then delete its older keys"
+        )
+    tool = f"kafka-configs.sh --bootstrap-server {topic.servers} --alter --topic {topic.name} --add-config"
+    needed_ms, kept_ms = horizon(query)[0], int(settings.get("retention.ms", -1))
+    if 0 <= kept_ms < needed_ms:
+        why = (
+            f"keeps messages for {kept_ms / 1000} s, but a restart needs those of {needed_ms / 1000} s. For a day more"
+        )
+        _log.warning("%s %s: %s retention.ms=%s", topic.name, why, tool, needed_ms + _DAY_MS)
+    max_delay_s: Any = query.windowed.stream.max_delay or 0
+    accepted_lead_ms = settings.get("message.timestamp.after.max.ms")  # since Kafka 3.6
+    is_limited = accepted_lead_ms is not None and int(accepted_lead_ms) < 1000 * max_delay_s
+    if settings.get("message.timestamp.type") == "CreateTime" and not is_limited:
+        why = (
+            "has the timestamps of its producers, so one fast clock makes the punctual records of all others late. "
+            "The broker's time prevents that, but replaces the timestamps of new messages for all consumers of the topic"
+        )
+        _log.warning("%s %s: %s message.timestamp.type=LogAppendTime", topic.name, why, tool)

@@ -1,0 +1,255 @@
+"""What every real cluster has: retention, transactions, access rights, slow sinks, deployments, and mistakes in a query."""
+
+from __future__ import annotations
+
+import asyncio
+import base64
+import json
+import signal
+import threading
+import time
+from collections.abc import Callable, Iterator
+from concurrent.futures import Future, ThreadPoolExecutor
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from typing import Any
+
+import pytest
+from confluent_kafka import KafkaException, Producer
+from confluent_kafka.admin import AclBinding, AclOperation, AclPermissionType, ResourcePatternType, ResourceType
+from confluent_kafka.schema_registry.avro import AvroSerializer
+from confluent_kafka.serialization import MessageField, SerializationContext
+
+import flocktime.stream as fs
+from flocktime.stream.kafka import MessageAside, RecordsDeleted, results
+from tests.docs.test_recipes import source
+from tests.kafka.broker import Broker, Event, until
+from tests.kafka.job import Settings
+from tests.kafka.test_kafka import HOUR, Start, a_log, now, settings, truth  # noqa: F401
+
+# ruff: noqa: F811  # the fixture is imported
+
+pytestmark = pytest.mark.processes
+
+DAY = 24 * HOUR
+
+
+@dataclass
+class Member:
+    """What a loop in a thread has received."""
+
+    table: dict[Any, Any] = field(default_factory=dict)
+    asides: list[MessageAside] = field(default_factory=list)
+    loop: Future[None] = field(default_factory=Future)
+
+    def has(self, expected: dict[Any, Any]) -> bool:
+        assert not self.loop.done(), self.loop.exception()
+        return self.table == expected
+
+
+@contextmanager
+def running(
+    settings: Settings, query: Any = None, sink: Callable[[list[Any]], object] = len, **options: Any
+) -> Iterator[Member]:
+    """A loop in a thread, which is stopped at the end."""
+    member, stop = Member(), threading.Event()
+    config = {name: value for name, value in settings.config.items() if name != "group.instance.id"}
+
+    def loop() -> None:
+        steps = results(
+            query or settings.query(), config, settings.topic, aside=member.asides.append, stop=stop, **options
+        )
+        for partition, panes in steps:
+            sink(panes)
+            member.table |= {(pane.key, pane.start, partition): tuple(pane.value.values()) for pane in panes}
+
+    with ThreadPoolExecutor(1) as thread:
+        member.loop = thread.submit(loop)
+        try:
+            yield member
+        finally:
+            stop.set()
+
+
+def positions(broker: Broker, settings: Settings) -> list[int]:
+    return broker.positions(settings.topic, settings.config["group.id"])
+
+
+def members(broker: Broker, settings: Settings) -> int:
+    [found] = broker.admin.describe_consumer_groups([settings.config["group.id"]]).values()
+    return len(found.result().members)
+
+
+def test_retention_of_old_transactions_is_no_loss(broker: Broker, settings: Settings, caplog: Any) -> None:
+    """The position passes markers and aborted messages. After they are deleted, the next windows are whole."""
+    old, new = a_log(10, now() - 8 * DAY), a_log(100, now() - HOUR)
+    broker.create(settings.topic, retention_ms="-1")
+    broker.send(settings.topic, old, "commit")
+    broker.send(settings.topic, old, "abort")
+    with running(settings) as member:
+        until(lambda: member.has(truth(settings, old)) and positions(broker, settings) == [22])
+    broker.delete_before(settings.topic, 22)
+    broker.send(settings.topic, new)
+    with running(settings) as member:
+        until(lambda: member.has(truth(settings, new)), lambda: member)
+    assert member.asides == []
+    assert "deleted" not in caplog.text
+
+
+def test_a_loss_while_running(broker: Broker, settings: Settings, start: Start) -> None:
+    """One error names all partitions that have lost unread messages, and one command."""
+    broker.create(settings.topic, 3)
+    broker.send(settings.topic, a_log(30, now() - HOUR, partitions=3))
+    job, output = start(settings)
+    until(lambda: positions(broker, settings) == [10] * 3, output)
+    job.send_signal(signal.SIGSTOP)
+    for _ in range(3):  # a fetch that is under way gets the first of these
+        broker.send(settings.topic, a_log(30, now() - HOUR // 2, partitions=3))
+    for partition in (0, 2):
+        broker.delete_before(settings.topic, 35, partition)
+    job.send_signal(signal.SIGCONT)
+    until(lambda: job.poll() is not None, output)
+    assert f"{RecordsDeleted.__name__}: {settings.topic}[0] was read until offset" in output()
+    assert f"--topic {settings.topic}:0,2 --reset-offsets" in output()
+
+
+def test_a_login_by_token_with_the_rights_of_a_consumer(broker: Broker, settings: Settings) -> None:
+    """The advice that needs more rights is skipped. Without any right, the error names the topic and the remedy."""
+
+    def token(_: Any) -> tuple[str, float]:
+        parts = {"alg": "none"}, {"sub": "job", "iat": time.time() - 5, "exp": time.time() + 3600}
+        return "".join(
+            f"{base64.urlsafe_b64encode(json.dumps(part).encode()).decode().rstrip('=')}." for part in parts
+        ), parts[1]["exp"]
+
+    events = a_log(50, now() - HOUR)
+    broker.create(settings.topic)
+    broker.send(settings.topic, events)
+    settings.config |= {"bootstrap.servers": broker.login_address, "security.protocol": "SASL_PLAINTEXT"}
+    settings.config |= {"sasl.mechanism": "OAUTHBEARER", "oauth_cb": token}
+    with pytest.raises(KafkaException, match=f"topic '{settings.topic}' .* Read and Describe"):
+        next(results(settings.query(), settings.config, settings.topic))
+    rights = [
+        AclBinding(
+            kind,
+            settings.topic,
+            ResourcePatternType.LITERAL,
+            "User:job",
+            "*",
+            AclOperation.READ,
+            AclPermissionType.ALLOW,
+        )
+        for kind in (ResourceType.GROUP, ResourceType.TOPIC)
+    ]
+    for done in broker.admin.create_acls(rights).values():
+        done.result()
+    broker.create(f"{settings.topic}-later")  # the broker applies its metadata in order
+    until(lambda: broker.leaders(f"{settings.topic}-later"))
+    with running(settings) as member:
+        until(lambda: member.has(truth(settings, events)))
+
+
+def test_a_missing_topic_is_named(broker: Broker, settings: Settings) -> None:
+    """The error comes at once."""
+    with pytest.raises(KafkaException, match=f"topic '{settings.topic}' on {broker.address}: .* Create the topic"):
+        next(results(settings.query(), settings.config, settings.topic))
+
+
+def test_a_slow_sink_makes_progress(broker: Broker, settings: Settings) -> None:
+    """One message closes more windows than the sink writes within ``max.poll.interval.ms``."""
+    settings.config["max.poll.interval.ms"] = 6_000
+    ms = now() // 10_000 * 10_000 - HOUR
+    events = [Event(0, {"key": f"k{number}", "at": ms, "value": 1}, ms) for number in range(800)]
+    broker.create(settings.topic)
+    broker.send(settings.topic, [*events, *a_log(1, ms + 60_000)])
+    with running(settings, sink=lambda panes: threading.Event().wait(0.01 * len(panes))) as member:
+        until(lambda: positions(broker, settings) == [801])
+    assert truth(settings, events).items() <= member.table.items()
+
+
+def test_sigterm_commits_and_leaves_the_group(broker: Broker, settings: Settings, start: Start) -> None:
+    """On a quiet topic too. The signal still ends the process."""
+    del settings.config["group.instance.id"]
+    settings.config["session.timeout.ms"] = 290_000
+    broker.create(settings.topic)
+    broker.send(settings.topic, a_log(50, now() - HOUR))
+    job, output = start(settings)
+    until(lambda: positions(broker, settings) == [50], output)
+    job.terminate()
+    assert job.wait() == -signal.SIGTERM
+    assert members(broker, settings) == 0
+
+
+def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings) -> None:
+    """With the documented function, the step in progress is acknowledged, and the thread ends."""
+    del settings.config["group.instance.id"]
+    broker.create(settings.topic)
+    broker.send(settings.topic, a_log(22, now() // 10_000 * 10_000 - HOUR, every=600))
+    names = {"results": results, "minutes": settings.query(), "kafka": settings.config}
+    exec(source("streams.md", "asyncio.to_thread(loop)", ('"readings"', repr(settings.topic))), names)
+
+    async def main() -> None:
+        loop = asyncio.get_running_loop()
+        task = asyncio.create_task(names["count"](lambda *_: loop.call_soon_threadsafe(task.cancel)))
+        await asyncio.wait([task])
+
+    asyncio.run(main())
+    assert (members(broker, settings), positions(broker, settings)[0] >= 21) == (0, True)
+
+
+@pytest.mark.parametrize(("column", "unit", "said"), [("valeu", "ms", "KeyError"), ("value", "s", "check the unit")])
+def test_a_wrong_definition_commits_nothing(
+    column: str, unit: Any, said: str, broker: Broker, settings: Settings, caplog: Any
+) -> None:
+    """An error says so, each aside names its message, and the repaired job writes all windows."""
+    events = a_log(40, now() - HOUR, partitions=2)
+    broker.create(settings.topic, 2)
+    broker.send(settings.topic, events)
+    wrong = fs.Stream(time="at", unit=unit, max_delay=2).window(fs.Tumbling(10)).agg(total=fs.sum(column))
+    with running(settings, wrong) as member:
+        until(lambda: len(member.asides) == 40 and "no position is committed" in caplog.text)
+    assert said in caplog.text
+    assert {(each.partition, each.position) for each in member.asides} == {
+        (number % 2, number // 2) for number in range(40)
+    }
+    assert max(positions(broker, settings)) < 0
+    with running(settings) as member:
+        until(lambda: member.has(truth(settings, events)))
+
+
+def documented(text: str, **names: Any) -> dict[str, Any]:
+    """The names that a block of the page defines. Its call of ``results`` has no effect."""
+    names |= {"json": json, "results": lambda *_, **__: None, "minutes": None, "kafka": None}
+    exec(source("streams.md", text).replace("http://localhost:8081", "mock://registry"), names)
+    return names
+
+
+PUMPS = fs.Stream(time="at", unit="ms", max_delay=2).window(fs.Tumbling(10), by="pump").agg(n=fs.count())
+
+
+def test_keys_headers_and_batches(broker: Broker, settings: Settings) -> None:
+    """The documented function groups by the key of a message, splits it, and skips messages of another kind."""
+    ms = now() // 10_000 * 10_000 - HOUR
+    broker.create(settings.topic)
+    producer = Producer({"bootstrap.servers": broker.address})
+    for key, kind in [("north", "readings"), ("south", "alarms"), ("south", "readings"), ("north", "readings")]:
+        producer.produce(settings.topic, json.dumps([{"at": ms}] * 3), key, timestamp=ms, headers={"kind": kind})
+    assert producer.flush(60) == 0
+    with running(settings, PUMPS, records=documented("def of_batch")["of_batch"]) as member:
+        until(lambda: member.has({("north", ms, 0): (6,), ("south", ms, 0): (3,)}))
+    assert member.asides == []
+
+
+def test_avro(broker: Broker, settings: Settings) -> None:
+    """The documented decoder reads Avro. A tombstone and a message that is no Avro go to ``aside``."""
+    names, ms = documented("AvroDeserializer"), now() // 10_000 * 10_000 - HOUR
+    fields = [{"name": "pump", "type": "string"}, {"name": "at", "type": "long"}]
+    to_avro = AvroSerializer(
+        names["from_avro"]._registry, json.dumps({"type": "record", "name": "Reading", "fields": fields})
+    )
+    value = to_avro({"pump": "north", "at": ms}, SerializationContext("readings", MessageField.VALUE))
+    broker.create(settings.topic)
+    broker.send(settings.topic, [Event(0, each, ms) for each in (value, None, b'{"pump": "north"}', value)])
+    with running(settings, PUMPS, decode=names["decode"]) as member:
+        until(lambda: member.has({("north", ms, 0): (2,)}))
+    assert [(each.position, each.reason) for each in member.asides] == [(1, "bad"), (2, "bad")]
