@@ -220,7 +220,8 @@ def test_a_wrong_definition_commits_nothing(
 def documented(text: str, **names: Any) -> dict[str, Any]:
     """The names that a block of the page defines. Its call of ``results`` has no effect."""
     names |= {"json": json, "results": lambda *_, **__: None, "minutes": None, "kafka": None}
-    exec(source("streams.md", text).replace("http://localhost:8081", "mock://registry"), names)
+    in_memory = 'SchemaRegistryClient.new_client({"url": "mock://registry"})'
+    exec(source("streams.md", text).replace('SchemaRegistryClient({"url": "http://localhost:8081"})', in_memory), names)
     return names
 
 
