@@ -18,7 +18,8 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from flocktime.cli.demo import EXPLANATION, processes
+from flocktime.cli.demo import processes
+from flocktime.cli.demo.command import EXPLANATION
 from flocktime.cli.demo.plan import NAMES, WORKERS, make_plan
 from flocktime.cli.main import main
 from tests.support import hangups, needs_compiled_backend

@@ -18,7 +18,7 @@ from typing import Any
 
 import pytest
 
-from flocktime.cli import node as command
+from flocktime.cli.node import command
 from flocktime.cli.node.output import JsonOutput, LogStream, TableOutput, TextOutput
 from flocktime.flock import Flock
 from tests.cli.node_processes import PATIENCE_S

@@ -121,7 +121,7 @@ def test_failures_are_not_results(
     def fail(_: object) -> int:
         raise error
 
-    monkeypatch.setattr(f"flocktime.cli.{name}.run", fail)
+    monkeypatch.setattr(command._module_of(name), "run", fail)
     needed = {
         "status": ["1"],
         "inspect": ["x"],

@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from flocktime import Clock, Timestamp
-from flocktime.cli import replay as command
 from flocktime.cli.main import main
+from flocktime.cli.replay import command
 from flocktime.replay import replay
 from tests.replay.test_trace_formats import START, TRACE, otlp
 from tests.support import environment

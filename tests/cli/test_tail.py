@@ -11,9 +11,9 @@ from benches.python.call_world import System
 from benches.python.slow_calls import names_the_costliest
 
 from flocktime.cli.main import _parser
-from flocktime.cli.tail.calls import calls_by_request
-from flocktime.cli.tail.cost import costs, expected_slowest
 from flocktime.cli.tail.report import as_json
+from flocktime.replay._tail.calls import calls_by_request
+from flocktime.replay._tail.cost import costs, expected_slowest
 from flocktime.replay.formats import read_spans
 from tests.replay.test_traces import path_of
 from tests.support import count_steps

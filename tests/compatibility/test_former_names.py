@@ -18,7 +18,7 @@ from flocktime import Clock
 from flocktime._common.former import add_keys, keep_names
 from flocktime._common.former_names import ATTRIBUTES, FIELDS, MEMBERS, MODULES, OPTIONS
 from flocktime.cli.main import _parser, main
-from flocktime.cli.replay import SAMPLE
+from flocktime.cli.replay.command import SAMPLE
 from flocktime.cli.status import parse_status
 from flocktime.flock import Flock
 from flocktime.flock.metrics import as_text

@@ -6,7 +6,7 @@ import random
 from collections.abc import Iterator
 from dataclasses import dataclass, field
 
-from flocktime.replay.evidence import Evidence, Sampled
+from flocktime.replay._skew.evidence import Evidence, Sampled
 
 MS, SECOND = 1_000_000, 1_000_000_000
 START = 1_790_000_000 * SECOND

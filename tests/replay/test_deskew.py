@@ -14,12 +14,12 @@ import pytest
 
 from flocktime.cli.main import _parser
 from flocktime.replay import read_log
+from flocktime.replay._skew.evidence import Evidence, Process
+from flocktime.replay._skew.offsets import Offsets, Piece
 from flocktime.replay.deskew import Correction
-from flocktime.replay.evidence import Evidence, Process
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats.json_documents import DECODER
 from flocktime.replay.formats.json_spans import places
-from flocktime.replay.offsets import Offsets, Piece
 from tests.replay.systems import MS, SECOND, Clock, System
 
 if TYPE_CHECKING:

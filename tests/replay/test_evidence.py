@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import random
 
-from flocktime.replay.evidence import KEPT, Evidence, Process, edge_hash, sampled
+from flocktime.replay._skew.evidence import KEPT, Evidence, Process, edge_hash, sampled
 
 
 def test_the_sample_does_not_depend_on_the_order() -> None:

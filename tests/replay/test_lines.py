@@ -13,16 +13,19 @@ import pytest
 
 from flocktime import BACKEND
 from flocktime._backend import write_moved
-from flocktime.cli import replay as replay_command
-from flocktime.cli import tail
+from flocktime.cli import trace_options
 from flocktime.cli.main import _parser
-from flocktime.cli.tail.calls import calls_by_request, calls_in_lines
-from flocktime.cli.tail.cost import Costs, costs
-from flocktime.replay import Limits, Recording, ReplayResult, lines, read_log, read_logs, replay
+from flocktime.cli.replay import command as replay_command
+from flocktime.cli.tail import command as tail
+from flocktime.replay import Limits, Recording, ReplayResult, read_log, read_logs, replay
+from flocktime.replay._skew.offsets import Offsets, Piece
+from flocktime.replay._summary import Summary, settle, summarise
+from flocktime.replay._tail.calls import calls_by_request, calls_in_lines
+from flocktime.replay._tail.cost import Costs, costs
+from flocktime.replay.formats import _otlp_lines as lines
 from flocktime.replay.formats import read_spans
+from flocktime.replay.formats._otlp_lines import Unsuited
 from flocktime.replay.formats.json_spans import Documents
-from flocktime.replay.lines import Summary, Unsuited, settle, summarise
-from flocktime.replay.offsets import Offsets, Piece
 from flocktime.replay.spans import record
 
 from .test_trace_formats import TEXTS
@@ -247,7 +250,7 @@ def test_other_files_are_read_in_the_usual_way(tmp_path: Path) -> None:
 
 
 def run(command: Any, *arguments: object) -> int:
-    name = command.__name__.rpartition(".")[2]
+    name = command.__name__.split(".")[-2]
     options = _parser(name).parse_args([name, *map(str, arguments)])
     return int(options.run(options))
 
@@ -264,7 +267,7 @@ def test_commands_read_lines_without_limits(
         return capsys.readouterr().out
 
     usual = [printed(replay_command), printed(tail), json.loads(printed(replay_command, "--json"))]
-    monkeypatch.setattr(replay_command, "_LONG", 0)
+    monkeypatch.setattr(trace_options, "_LONG", 0)
     skipped = "not computed for long files, unless you give --output or --json"
     assert printed(replay_command) == re.sub(r"(?<=  by timestamp   ).*", skipped, usual[0])
     assert printed(tail) == usual[1]

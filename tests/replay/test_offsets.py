@@ -7,8 +7,8 @@ from random import Random
 
 import pytest
 
-from flocktime.replay.evidence import Evidence, Process
-from flocktime.replay.offsets import Offsets, solve
+from flocktime.replay._skew.evidence import Evidence, Process
+from flocktime.replay._skew.offsets import Offsets, solve
 
 from .systems import HOSTS, MS, SECOND, Clock, System
 

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from flocktime.replay import LogError, replay
-from flocktime.replay.packed_clocks import PackedClocks
+from flocktime.replay.formats._packed_clocks import PackedClocks
 from tests.support import count_steps
 
 from .logs import recorded

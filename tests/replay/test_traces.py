@@ -14,8 +14,8 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from flocktime import Timestamp
-from flocktime.cli import replay as command
 from flocktime.cli.main import _parser
+from flocktime.cli.replay import command
 from flocktime.replay import LogError, read_log, replay
 from tests.support import TRACES, needs_traces
 

@@ -14,7 +14,7 @@ from pathlib import Path
 from tempfile import NamedTemporaryFile
 from typing import Final
 
-from flocktime.cli.replay import NOTHING_COMPARED, add_limits, input_file, limits, reading_progress
+from flocktime.cli.trace_options import NOTHING_COMPARED, add_limits, input_file, limits, reading_progress
 from flocktime.replay import LogError
 from flocktime.replay.deskew import Correction, OneTrace, Output, find_correction
 from flocktime.replay.formats.text import STDIN

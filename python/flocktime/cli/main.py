@@ -91,6 +91,12 @@ def main(arguments: Sequence[str] | None = None) -> int:
     return FAILED
 
 
+def _module_of(command: str) -> Any:
+    """The module with the arguments and the ``run`` of a command. In a package, that is ``command.py``."""
+    module = import_module(f"flocktime.cli.{command}")
+    return import_module(f"{module.__name__}.command") if hasattr(module, "__path__") else module
+
+
 def _parse(arguments: Sequence[str]) -> argparse.Namespace:
     if arguments[:1] == ["help"]:
         arguments = [*arguments[1:], "--help"]
@@ -172,7 +178,7 @@ def _parser(first: str = "") -> argparse.ArgumentParser:
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", required=True)
     names = (first,) if first in COMMANDS else COMMANDS
     for name in names:
-        module = import_module(f"flocktime.cli.{name}")
+        module = _module_of(name)
         command = commands.add_parser(name, help=COMMANDS[name], description=module.DESCRIPTION)
         command.set_defaults(run=module.run)
         module.add_arguments(command)

@@ -14,11 +14,12 @@
 [('stock', False, 60000), ('shop', True, 60000)]
 """
 
+from flocktime._common.former import keep_names
+from flocktime.replay._skew.suspects import Diagnosis, Suspect
 from flocktime.replay.engine import ReplayResult, replay
 from flocktime.replay.formats import read_log, read_logs
 from flocktime.replay.judgement import Verdict, judge_timestamps, judge_wall_times
 from flocktime.replay.recording import Edge, EdgeKind, Event, Limits, LogError, Recording
-from flocktime.replay.suspects import Diagnosis, Suspect
 
 __all__ = [
     "Diagnosis",
@@ -37,3 +38,5 @@ __all__ = [
     "read_logs",
     "replay",
 ]
+
+keep_names(globals())

@@ -18,14 +18,15 @@ from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from flocktime._backend import write_moved
-from flocktime.replay.evidence import Evidence
+from flocktime.replay._skew.evidence import Evidence
+from flocktime.replay._skew.offsets import FOREVER, Offsets, Piece, solve
+from flocktime.replay._summary import settle, summary_of
 from flocktime.replay.formats import read_spans
+from flocktime.replay.formats._otlp_lines import Lines, Unsuited
 from flocktime.replay.formats.json_documents import added_by_escapes, documents, valid_escapes
 from flocktime.replay.formats.json_spans import WITHOUT_SPANS, Place, places
 from flocktime.replay.formats.span_fields import Fields, SpanReader, is_span, move, restore_ends
 from flocktime.replay.formats.text import OnRead, contents, encoding
-from flocktime.replay.lines import Lines, Unsuited, settle, summary_of
-from flocktime.replay.offsets import FOREVER, Offsets, Piece, solve
 from flocktime.replay.recording import Limits, LogError
 from flocktime.replay.spans import Span, process_names, record
 

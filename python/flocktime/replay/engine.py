@@ -9,10 +9,10 @@ from heapq import heappop, heappush
 from typing import Protocol
 
 from flocktime._backend import Clock, ManualSource, Timestamp
+from flocktime.replay._skew.suspects import Diagnosis, diagnose
 from flocktime.replay.judgement import Verdict, judge_timestamps, judge_wall_times
 from flocktime.replay.recording import Event, LogError, Recording, quoted
 from flocktime.replay.spans import on_cycles
-from flocktime.replay.suspects import Diagnosis, diagnose
 
 __all__ = ["ClockFactory", "ReplayClock", "ReplayResult", "causal_order", "replay", "unlimited_clock"]
 

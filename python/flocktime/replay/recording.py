@@ -7,7 +7,7 @@ from enum import Enum
 from typing import Final, Generic, TypeVar
 
 from flocktime._backend import Timestamp
-from flocktime.replay.evidence import Evidence
+from flocktime.replay._skew.evidence import Evidence
 
 __all__ = ["Contents", "Edge", "EdgeKind", "Event", "Ignored", "Limits", "LogError", "Recording", "printable", "quoted"]
 

@@ -25,7 +25,7 @@ from enum import StrEnum
 from itertools import chain
 from typing import Final, NamedTuple, TypeAlias
 
-from flocktime.replay.evidence import Evidence, Sampled
+from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay.recording import MAX_PROCESSES, Edge, EdgeKind, Event, LogError, Recording
 
 __all__ = ["Note", "Span", "clock_at", "distinct_reports", "on_cycles", "process_names", "record"]

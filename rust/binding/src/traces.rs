@@ -1,4 +1,4 @@
-//! Traces as OTLP lines for Python, which reads what is unusual: see `flocktime.replay.lines`.
+//! Traces as OTLP lines for Python, which reads what is unusual: see `flocktime.replay.formats._otlp_lines`.
 
 use std::collections::{BTreeSet, HashMap};
 use std::mem::take;

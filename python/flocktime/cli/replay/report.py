@@ -17,10 +17,10 @@ from typing import Any, Final
 
 from flocktime._common.former import add_keys
 from flocktime.replay import LogError, ReplayResult, Suspect
-from flocktime.replay.lines import Summary
+from flocktime.replay._skew.suspects import milliseconds
+from flocktime.replay._summary import Summary
 from flocktime.replay.recording import printable
 from flocktime.replay.spans import Note
-from flocktime.replay.suspects import milliseconds
 
 _EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 

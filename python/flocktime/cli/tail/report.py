@@ -7,8 +7,8 @@ from collections.abc import Sequence
 from typing import Any, Final
 
 from flocktime.cli.console import wide_console
-from flocktime.cli.tail.cost import Caller, Costs, Service, quantile
 from flocktime.replay import LogError
+from flocktime.replay._tail.cost import Caller, Costs, Service, quantile
 from flocktime.replay.recording import MAX_QUOTED, printable
 
 #: The number of rows that are shown. ``--json`` has all.

@@ -12,12 +12,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from typing import TypeAlias
 
 from flocktime._common.former import keep_names
-from flocktime.replay import spans, vector_clocks
-from flocktime.replay.formats import json_spans, shiviz, unsupported
+from flocktime.replay import spans
+from flocktime.replay.formats import _vector_clocks, json_spans, shiviz, unsupported
+from flocktime.replay.formats._vector_clocks import Entry
 from flocktime.replay.formats.text import OnRead, Text
 from flocktime.replay.recording import Contents, Limits, LogError, Recording
 from flocktime.replay.spans import Span, distinct_reports
-from flocktime.replay.vector_clocks import Entry
 
 __all__ = ["joined", "read_log", "read_logs", "read_spans"]
 
@@ -148,7 +148,7 @@ def _recording(files: Sequence[File], limits: Limits) -> Recording:
         raise LogError("logs with vector clocks and traces cannot be one recording")
     notes = [note for contents in files for note in contents.notes]
     try:
-        recording = spans.record(log_format, reports) if reports else vector_clocks.record(log_format, entries)
+        recording = spans.record(log_format, reports) if reports else _vector_clocks.record(log_format, entries)
         if reports and not recording.events:
             raise LogError("no span has a timestamp", reports[0].line, reports[0].file)
     except LogError as error:  # what was ignored may be what is missing

@@ -15,7 +15,7 @@ from math import ceil
 from statistics import median_low
 from typing import Final
 
-from flocktime.cli.tail.calls import Call
+from flocktime.replay._tail.calls import Call
 
 #: Of the services that are called at the same time, so many are examined: those whose slow calls take longest. Otherwise a
 #: request with thousands of them could take hours.

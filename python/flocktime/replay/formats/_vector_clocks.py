@@ -11,10 +11,10 @@ from collections import Counter, defaultdict
 from collections.abc import Sequence
 from dataclasses import dataclass
 
+from flocktime.replay.formats._packed_clocks import PackedClocks
+from flocktime.replay.formats._wall_times import WrittenTime, anchor_us, in_one_order
 from flocktime.replay.judgement import resolution_us
-from flocktime.replay.packed_clocks import PackedClocks
 from flocktime.replay.recording import MAX_PROCESSES, Edge, EdgeKind, Event, Ignored, LogError, Recording, quoted
-from flocktime.replay.wall_times import WrittenTime, anchor_us, in_one_order
 
 __all__ = ["Entry", "own_entry_missing", "record"]
 

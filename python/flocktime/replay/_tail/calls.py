@@ -11,9 +11,9 @@ from pathlib import Path
 from typing import Final, NamedTuple
 
 from flocktime._backend import read_calls
+from flocktime.replay.formats._otlp_lines import DIVIDED, Lines, Unsuited
 from flocktime.replay.formats.span_fields import TRAITS_OF_CLIENTS
 from flocktime.replay.formats.text import OnRead
-from flocktime.replay.lines import DIVIDED, Lines, Unsuited
 from flocktime.replay.spans import Span, SpanKey, distinct_reports
 
 UNNAMED: Final = "(unnamed)"

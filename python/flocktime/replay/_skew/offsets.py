@@ -17,9 +17,9 @@ from operator import itemgetter
 from typing import Final, TypeAlias
 
 from flocktime._common.arguments import similar
-from flocktime.replay import fits
-from flocktime.replay.evidence import Evidence, Sampled, sampled
-from flocktime.replay.fits import ENOUGH, FOREVER, LATE, Call, Piece
+from flocktime.replay._skew import fits
+from flocktime.replay._skew.evidence import Evidence, Sampled, sampled
+from flocktime.replay._skew.fits import ENOUGH, FOREVER, LATE, Call, Piece
 
 __all__ = ["FOREVER", "NEAR", "Offsets", "Piece", "clocks_of", "milliseconds", "solve"]
 

@@ -12,8 +12,8 @@ from __future__ import annotations
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 
-from flocktime.replay.evidence import Evidence, Process
-from flocktime.replay.offsets import FOREVER, Piece, clocks_of, milliseconds, solve
+from flocktime.replay._skew.evidence import Evidence, Process
+from flocktime.replay._skew.offsets import FOREVER, Piece, clocks_of, milliseconds, solve
 from flocktime.replay.recording import EdgeKind, Recording
 
 __all__ = ["Diagnosis", "Differences", "Suspect", "diagnose", "diagnose_pairs", "milliseconds"]

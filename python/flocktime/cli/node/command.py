@@ -1,0 +1,214 @@
+"""``flocktime node``: run a flock member as a program of its own."""
+
+from __future__ import annotations
+
+import argparse
+import logging
+import sys
+import threading
+from collections.abc import Iterator
+from contextlib import contextmanager
+from functools import partial
+from pathlib import Path
+
+from flocktime import ClockError
+from flocktime._backend import require_compiled_backend
+from flocktime.cli.console import CommandError, number, require
+from flocktime.cli.node.files import WatchedFile, keys_from_environment, read_keys, read_peers
+from flocktime.cli.node.loop import Node
+from flocktime.cli.node.output import JsonOutput, Output, TableOutput, TextOutput
+from flocktime.cli.node.server import StatusServer
+from flocktime.cli.tcp import parse_address
+from flocktime.flock import Flock
+from flocktime.web.files import is_loopback
+
+DESCRIPTION = """\
+Run a flock member until a signal stops it (SIGINT, SIGTERM or SIGHUP). It gives a small flock enough votes for a
+quorum, it monitors the clocks of the others, and with --page it synchronises the clock that all processes of this host
+share (Clock.open). On a terminal it shows a table of its peers, otherwise it prints a line per change and one per
+minute."""
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    add = parser.add_argument
+    add("--listen", type=_text, required=True, metavar="HOST:PORT", help="UDP address of this member; port 0: any")
+    add("--peer", type=_text, action="append", default=[], metavar="HOST:PORT", help="another member; may be repeated")
+    add("--peers-file", type=Path, metavar="PATH", help="other members, one per line; read again on change")
+    keys = parser.add_mutually_exclusive_group()
+    keys.add_argument(
+        "--key-file",
+        type=Path,
+        metavar="PATH",
+        help="cluster keys, one per line: the first signs, all verify. Other users must not be able to read the file. "
+        "It is read again on change, so keys can be rotated without a restart",
+    )
+    keys.add_argument("--key-env", metavar="NAME", help="environment variable with the cluster keys, instead of a file")
+    add(
+        "--name",
+        type=partial(_text, filled="members with the same name share one vote"),
+        help="name of this member, unique in the flock and the same after a restart (default: host name and address; "
+        "with port 0 a new name after each start). Its own output has it; other members show its address",
+    )
+    add(
+        "--page",
+        type=_page,
+        metavar="PATH",
+        help="host page to publish the flock's time on. One member per page may publish",
+    )
+    add(
+        "--no-steer",
+        action="store_true",
+        help="measure and report only, for hosts that NTP or PTP synchronises",
+    )
+    add(
+        "--until-ready",
+        choices=("os", "raise"),
+        default="os",
+        help="until the first synchronisation, timestamps of the host page follow the OS clock (os), or now() raises NotReady "
+        "(raise). Use raise if this host may start with a wrong clock (default: os)",
+    )
+    add(
+        "--min-drift",
+        type=number(0.005, 86_400),
+        default=0.1,
+        metavar="SECONDS",
+        help="the drift limit after synchronisation: how far ahead a received timestamp may be (default: 0.1)",
+    )
+    add(
+        "--no-auto-step",
+        action="store_true",
+        help="do not support a step forward when the flock is far behind its reference; only flocktime move makes one",
+    )
+    add(
+        "--anchor",
+        choices=("auto", "always", "never"),
+        default="auto",
+        help="whether this host's clock counts as UTC; auto: while a time service states its error (default: auto)",
+    )
+    add(
+        "--status",
+        type=parse_address,
+        metavar="HOST:PORT",
+        help="serve a live page at /, the status at /status (JSON) and metrics at /metrics (Prometheus); PORT alone: for "
+        "this machine only. NOT PROTECTED: with any other host, everyone who can reach it can read the names and "
+        "addresses of all peers",
+    )
+    add("--json", action="store_true", help="print a JSON object per line")
+    add(
+        "--round",
+        type=number(0.01, 3600),
+        default=1.0,
+        metavar="SECONDS",
+        help="time between rounds, the same for all members; change it for experiments only (default: 1)",
+    )
+    add("--epoch", type=int, default=0, metavar="N", help="the epoch to start in (default: 0)")
+    add(
+        "--advance-epoch",
+        type=partial(_text, filled="it is recorded as the reason for the new epoch"),
+        metavar="REASON",
+        help="begin a new epoch as soon as there is a quorum, to recover from timestamps of the future. Read the "
+        "runbook first, and do not use it in a service that restarts by itself",
+    )
+
+
+def run(options: argparse.Namespace) -> int:
+    """Run until a signal comes. Returns the exit code: 0 after a signal, 1 if the member fails, 2 for wrong input."""
+    if options.no_steer and options.page is not None:
+        raise CommandError(
+            "--no-steer cannot be given with --page: its clocks would wait for a member that never steers"
+        )
+    require_compiled_backend("A node")
+    if sys.stdout.isatty() and not options.json:
+        require("rich")
+
+    peers_file = None if options.peers_file is None else WatchedFile(options.peers_file, read_peers)
+    key_file = None if options.key_file is None else WatchedFile(options.key_file, read_keys)
+    try:
+        keys = key_file.read() if key_file else ()
+        if options.key_env is not None:
+            keys = keys_from_environment(options.key_env)
+        peers = [*options.peer, *(peers_file.read() if peers_file else ())]
+        with _explain_wait(options.page):
+            flock = Flock(
+                options.listen,
+                peers,
+                key=keys or None,
+                steer=not options.no_steer,
+                name=options.name,
+                anchor={"auto": None, "always": True, "never": False}[options.anchor],
+                page=options.page,
+                round=options.round,
+                epoch=options.epoch,
+                until_ready=options.until_ready,
+                min_drift=options.min_drift,
+                auto_step=not options.no_auto_step,
+            )
+    except (ClockError, ValueError) as error:
+        raise CommandError(str(error)) from None
+    logging.getLogger("flocktime").addHandler(logging.NullHandler())  # the output of a node has the same warnings
+    with flock:
+        try:
+            server = None if options.status is None else StatusServer(options.status, flock)
+        except OSError as error:
+            raise CommandError(f"--status {options.status}: {error.strerror or error}") from None
+        node = Node(flock, _output(options), options.peer, peers_file, key_file, new_epoch=options.advance_epoch)
+        try:
+            return node.run(None if server is None else str(server.address), _risks(options, flock))
+        finally:
+            if server is not None:
+                server.close()
+
+
+@contextmanager
+def _explain_wait(page: Path | None, after_s: float = 1.0) -> Iterator[None]:
+    """Say why the start takes long: the previous publisher of the page was killed, and might only be slow."""
+    reason = f"flocktime node: --page {page}: waiting for five rounds, in case the previous flock member still runs"
+    timer = threading.Timer(after_s, print, [reason], {"file": sys.stderr})
+    timer.daemon = True
+    if page is not None:
+        timer.start()
+    try:
+        yield
+    finally:
+        timer.cancel()
+
+
+def _output(options: argparse.Namespace) -> Output:
+    if options.json:
+        return JsonOutput()
+    if sys.stdout.isatty():
+        from rich.console import Console
+
+        console = Console(highlight=False)
+        if not console.is_dumb_terminal:  # there, a table cannot be redrawn
+            return TableOutput(console)
+    return TextOutput()
+
+
+def _risks(options: argparse.Namespace, flock: Flock) -> list[str]:
+    found = []
+    if not options.peer and options.peers_file is None:
+        found.append("no peers: waiting until other members ask this one")
+    host = (flock.address or "").rpartition(":")[0].strip("[]")
+    if options.key_file is None and options.key_env is None and not is_loopback(host):
+        found.append("no key: everyone who can reach this address can influence the clock")
+    if options.status is not None and not options.status.is_loopback:
+        found.append(f"everyone who can reach {options.status} can read the status; it is not protected")
+    return found
+
+
+def _page(text: str) -> Path:
+    if not text:  # as a Path it would be the working directory
+        raise argparse.ArgumentTypeError("must not be empty")
+    return Path(text)
+
+
+def _text(text: str, filled: str = "") -> str:
+    """A text that can be encoded. ``filled`` is why it must not be blank; without a reason it may."""
+    if filled and not text.strip():
+        raise argparse.ArgumentTypeError(f"must not be empty: {filled}")
+    try:
+        text.encode()
+    except UnicodeEncodeError:
+        raise argparse.ArgumentTypeError(f"must be UTF-8, got {text[:80]!a}") from None
+    return text

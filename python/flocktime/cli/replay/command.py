@@ -1,0 +1,122 @@
+"""``flocktime replay FILE...``: judge recorded logs. ``flocktime.replay`` does the work."""
+
+from __future__ import annotations
+
+import argparse
+import sys
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from typing import Final
+
+from flocktime.cli.console import CommandError
+from flocktime.cli.replay.report import Outcome, as_json, show, write_merged
+from flocktime.cli.trace_options import NOTHING_COMPARED, add_limits, input_file, limits, may_be_lines, reading_progress
+from flocktime.replay import LogError, ReplayResult, read_logs
+from flocktime.replay._summary import summarise
+from flocktime.replay.formats._otlp_lines import Unsuited
+from flocktime.replay.formats.shiviz import compile_pattern
+from flocktime.replay.recording import printable
+
+DESCRIPTION: Final = """\
+Judge recorded traces: how many effects do their wall clocks sort before their causes, and how many do timestamps of
+flocktime? Reads traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks (ShiViz, GoVector); the format is
+recognised by content. The causal order comes from the span parents or vector clocks. Files that hold parts of one
+recording are judged together. Damaged parts of traces are left out with a note. Exit code: 2 if a file cannot be used at
+all (the others are judged nevertheless), else 1 if a timestamp contradicts causality, else 3 if no clocks could be compared
+in a recording, else 0."""
+
+#: Traces of a shop, in which one clock is wrong.
+SAMPLE: Final = Path(__file__).with_name("sample.json")
+MAX_FILES: Final = 65_535  # two bytes of a node id distinguish the files
+
+
+def add_arguments(parser: argparse.ArgumentParser) -> None:
+    what = "traces as JSON, or a log with vector clocks; -: standard input"
+    parser.add_argument("files", nargs="*", type=input_file, metavar="FILE", help=what)
+    parser.add_argument("--sample", action="store_true", help="judge traces of a shop that come with flocktime")
+    parser.add_argument("--output", type=Path, metavar="FILE", help="write the events in causal order, as JSON Lines")
+    parser.add_argument("--json", action="store_true", help="print the results as JSON")
+    parser.add_argument(
+        "--pattern",
+        type=_pattern,
+        metavar="REGEX",
+        help="the layout of a log with vector clocks, if it is not recognised: a regular expression with the groups "
+        "host, clock, event and optionally date",
+    )
+    add_limits(parser)
+
+
+def _pattern(text: str) -> str:
+    try:
+        compile_pattern(text)
+    except ValueError as error:
+        raise argparse.ArgumentTypeError(str(error)) from None
+    return text
+
+
+def run(options: argparse.Namespace) -> int:
+    if options.sample:
+        options.files.append(SAMPLE)
+    _check_files(options)
+    with reading_progress(options) as on_read:
+        outcomes = _outcomes(options, on_read)
+    exit_codes = {0}
+    for _, result in outcomes:
+        if isinstance(result, LogError):
+            print(f"flocktime replay: {printable(str(result))}", file=sys.stderr)
+            exit_codes.add(2)
+        elif isinstance(result, ReplayResult) and result.contradictions:
+            exit_codes.add(1)
+        elif not result.diagnosis.compared:
+            exit_codes.add(NOTHING_COMPARED)
+    if options.output is not None:
+        try:
+            write_merged(outcomes, options.output)
+        except OSError as error:
+            print(f"flocktime replay: {options.output}: {error.strerror or error}", file=sys.stderr)
+            exit_codes.add(2)
+    exit_code = next(code for code in (2, 1, NOTHING_COMPARED, 0) if code in exit_codes)
+    if options.json:
+        print(as_json(outcomes, exit_code))
+    else:
+        show(outcomes)
+    return exit_code
+
+
+def _check_files(options: argparse.Namespace) -> None:
+    if not options.files:
+        raise CommandError("name a FILE, or try --sample")
+    if len(options.files) > MAX_FILES:
+        raise CommandError(f"at most {MAX_FILES} files at once, got {len(options.files)}")
+    for path in options.files if options.output is not None else ():
+        with suppress(OSError):  # one of them does not exist
+            if path.samefile(options.output):
+                raise CommandError(f"--output {options.output} would overwrite the input {path}")
+
+
+def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> list[Outcome]:
+    from flocktime.replay import replay  # late, so that tests can give it faulty clocks
+
+    most = limits(options)
+    if options.pattern is None and options.output is None and may_be_lines(options):
+        with suppress(Unsuited, OSError):  # then the usual reader says what is wrong
+            try:
+                summaries = summarise(options.files, on_read)
+            except LogError as error:
+                if len(options.files) > 1:  # they may be several recordings, each within the limit
+                    raise Unsuited from error
+                return [([str(options.files[0])], error)]
+            is_long = sum(summary.events for _, summary in summaries) > most.max_events
+            if is_long or not options.json:  # JSON has timestamps, as far as there are limits
+                return [*summaries]
+    recordings = read_logs(options.files, pattern=options.pattern, limits=most, on_read=on_read)
+    outcomes: list[Outcome] = []
+    for number, (files, recording) in enumerate(recordings, 1):
+        try:
+            if isinstance(recording, LogError):
+                raise recording
+            outcomes.append((files, replay(recording, number=number)))
+        except LogError as error:
+            outcomes.append((files, error))
+    return outcomes
