@@ -45,18 +45,6 @@ class Paused:
         self._source.resume()
 
 
-def complete(core: Any) -> None:
-    """Give the compiled classes the methods that both backends share. The pure-Python classes inherit them."""
-    from flocktime._common.clock_methods import ClockMethods
-    from flocktime._common.timestamp_methods import TimestampMethods
-
-    core.Clock._Timestamp, core.Timestamp._from_bytes = core.Timestamp, core.Timestamp.from_bytes
-    for kind, methods in ((core.Clock, ClockMethods), (core.Timestamp, TimestampMethods)):
-        for name, member in (vars(Single) | vars(methods)).items():
-            if callable(member) or isinstance(member, classmethod | property):
-                setattr(kind, name, member)
-
-
 def export_from(home: str, module: dict[str, Any]) -> None:
     """Let tracebacks and pickles name ``home`` for the public classes of a module. ``module`` is its ``globals()``."""
     for name, value in module.items():

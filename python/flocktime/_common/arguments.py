@@ -6,7 +6,7 @@ import math
 import operator
 from datetime import timedelta
 
-from flocktime._common.errors import _invalid, _no_timestamp, _show
+from flocktime._common.errors import invalid_error, no_timestamp_error, short_repr
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
@@ -23,7 +23,7 @@ _MICROSECOND = timedelta(microseconds=1)
 
 def _no_number(name: str, wanted: str, value: Any) -> TypeError:
     """An argument has another type. Text is shown, because it usually is a setting that was not converted."""
-    shown = f" {_show(value)}" if isinstance(value, str) else ""
+    shown = f" {short_repr(value)}" if isinstance(value, str) else ""
     return TypeError(f"{name} must be {wanted}, not {type(value).__name__}{shown}")
 
 
@@ -57,7 +57,7 @@ def checked_str(name: str, value: Any) -> str:
 def choice(name: str, value: Any, allowed: tuple[str, ...]) -> str:
     """One of the allowed words."""
     if checked_str(name, value) not in allowed:
-        raise ValueError(f"{name} must be one of {', '.join(allowed)}, got {_show(value)}")
+        raise ValueError(f"{name} must be one of {', '.join(allowed)}, got {short_repr(value)}")
     return str(value)
 
 
@@ -111,17 +111,17 @@ def integer(name: str, value: Any, least: int, most: float = math.inf) -> int:
     found = checked_int(name, value)
     if not least <= found <= most:
         limits = f"at least {least}" if math.isinf(most) else f"from {least} to {most}"
-        raise ValueError(f"{name} must be {limits}, got {_show(found)}")
+        raise ValueError(f"{name} must be {limits}, got {short_repr(found)}")
     return found
 
 
 def field(name: str, value: Any, largest: int) -> int:
     """A field of a timestamp that fits its bits."""
     if name == "physical_us" and not hasattr(value, "__index__"):
-        raise _no_timestamp(f"{name} must be an int", value)  # ``Timestamp(text)`` names the call that reads text
+        raise no_timestamp_error(f"{name} must be an int", value)  # ``Timestamp(text)`` names the call that reads text
     number = checked_int(name, value)
     if not 0 <= number <= largest:
-        raise _invalid("fields", f"{name} must be from 0 to {largest}", None, number)
+        raise invalid_error("fields", f"{name} must be from 0 to {largest}", None, number)
     return number
 
 
@@ -129,7 +129,7 @@ def node_id(node: Any) -> int:
     """48 bits, as an int or 6 bytes."""
     if isinstance(node, bytes):
         if len(node) != 6:
-            raise _invalid("fields", "node must be 6 bytes long", None, node)
+            raise invalid_error("fields", "node must be 6 bytes long", None, node)
         return int.from_bytes(node, "big")
     return field("node", node, (1 << 48) - 1)
 
@@ -152,12 +152,12 @@ def seconds_us(name: str, value: Any, negative: bool = False) -> int:
         if not isinstance(value, int) or isinstance(value, bool):
             value = _number_of_seconds(name, value)
         if isinstance(value, float) and math.isnan(value):
-            raise ValueError(f"{name} must be a number of seconds, got {_show(value)}")
+            raise ValueError(f"{name} must be a number of seconds, got {short_repr(value)}")
         if abs(value) > MAX_SECONDS:  # an int of any size compares without overflow
-            raise ValueError(f"{name} must be at most 100 years, got {_show(value)}")
+            raise ValueError(f"{name} must be at most 100 years, got {short_repr(value)}")
         microseconds = round(value * 1_000_000)
     if abs(microseconds) > MAX_SECONDS * 1_000_000:
-        raise ValueError(f"{name} must be at most 100 years, got {_show(value)}")
+        raise ValueError(f"{name} must be at most 100 years, got {short_repr(value)}")
     if microseconds < 0 and not negative:
-        raise ValueError(f"{name} must not be negative, got {_show(value)}")
+        raise ValueError(f"{name} must not be negative, got {short_repr(value)}")
     return microseconds

@@ -12,7 +12,7 @@ from datetime import timedelta
 
 from flocktime._common import Single
 from flocktime._common.arguments import seconds_us
-from flocktime._common.errors import _epoch, _invalid, _no_timestamp, _span
+from flocktime._common.errors import epoch_error, invalid_error, no_timestamp_error, duration_text
 from flocktime._common.intervals import KERNEL_REFUSES, Interval, TimeUnknown, WaitTimeout
 from flocktime._common.steady import monotonic_ns
 
@@ -83,7 +83,7 @@ class ClockMethods(Single):
         True
         """
         if stored is not None and not isinstance(stored, self._Timestamp):
-            raise _no_timestamp("stored must be a Timestamp or None", stored)
+            raise no_timestamp_error("stored must be a Timestamp or None", stored)
         issued = self.now()
         if stored is None or issued > stored:
             return issued
@@ -169,7 +169,7 @@ class ClockMethods(Single):
                     rest_ns = left_ns if ends_ns is None else ends_ns - monotonic_ns()
                     if rest_ns <= 0:
                         left = timedelta(microseconds=-(-left_ns // 1000))
-                        message = f"{ts} has not certainly passed within the timeout; {_span(left)} are left"
+                        message = f"{ts} has not certainly passed within the timeout; {duration_text(left)} are left"
                         raise WaitTimeout(message, timestamp=ts, left=left)
                     near_ns = left_ns - EARLY_NS if left_ns > EARLY_NS else max(left_ns - WAKING_NS, LEAST_NS)
                     time.sleep(min(near_ns, longest_ns, rest_ns) / 1e9)
@@ -212,10 +212,10 @@ class ClockMethods(Single):
     def _reading_for(self, ts: Timestamp) -> Reading:
         """A reading that ``ts`` can be compared with."""
         if not isinstance(ts, self._Timestamp):
-            raise _no_timestamp("ts must be a Timestamp", ts)
+            raise no_timestamp_error("ts must be a Timestamp", ts)
         reading, epoch = self._bounded_reading(), self.epoch
         if ts.epoch != epoch:
-            raise _epoch("subtraction", epoch, ts.epoch)
+            raise epoch_error("subtraction", epoch, ts.epoch)
         return reading
 
     def _time_left(self, ts: Timestamp) -> tuple[Reading, int]:
@@ -249,7 +249,7 @@ def successor(ts: Timestamp) -> Timestamp:
     """
     count = int.from_bytes(ts.to_bytes()[:10]) + 1
     if count == 1 << 80:
-        raise _invalid("fields", "no timestamp is greater than the stored one; replace it", None, str(ts))
+        raise invalid_error("fields", "no timestamp is greater than the stored one; replace it", None, str(ts))
     return ts.from_bytes(count.to_bytes(10) + os.urandom(6))
 
 

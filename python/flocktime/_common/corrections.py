@@ -6,7 +6,7 @@ from collections.abc import Iterable
 from typing import Any, NamedTuple
 
 from flocktime._common.arguments import number
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 
 #: Microseconds in a hundred years. A longer offset is a mistake of units.
 MAX_OFFSET_US = 3_155_760_000e6
@@ -52,7 +52,7 @@ def checked_votes(votes: Iterable[Any]) -> list[tuple[float, float, float | None
     checked = []
     for place, vote in enumerate(votes):
         if not isinstance(vote, tuple) or len(vote) != 3:
-            raise TypeError(f"votes[{place}] must be a tuple (offset_us, error_us, rate_ppm), got {_show(vote)}")
+            raise TypeError(f"votes[{place}] must be a tuple (offset_us, error_us, rate_ppm), got {short_repr(vote)}")
         offset_us = checked_number(f"offset_us of votes[{place}]", vote[0], -MAX_OFFSET_US, MAX_OFFSET_US)
         error_us = checked_number(f"error_us of votes[{place}]", vote[1], 0.0, MAX_OFFSET_US)
         rate_ppm = vote[2]
@@ -66,5 +66,5 @@ def checked_number(name: str, value: Any, least: float, most: float) -> float:
     """A number within these limits as a float."""
     found = number(name, value)
     if not least <= found <= most:  # also true of NaN
-        raise ValueError(f"{name} must be from {least:g} to {most:g}, got {_show(value)}. Leave out unknown values.")
+        raise ValueError(f"{name} must be from {least:g} to {most:g}, got {short_repr(value)}. Leave out unknown values.")
     return found

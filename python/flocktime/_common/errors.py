@@ -177,7 +177,7 @@ SUSPECTS_ITSELF = 3
 # Builders for the backends. They take numbers and timestamps of either backend, and return the error with its message.
 
 
-def _show(value: object) -> str:
+def short_repr(value: object) -> str:
     """A short ``repr`` that never raises, because hostile input ends up in messages and logs."""
     if isinstance(value, int) and value.bit_length() > 256:
         return f"an int of {value.bit_length()} bits"
@@ -188,7 +188,7 @@ def _show(value: object) -> str:
     return ascii(value) if isinstance(value, int | float | timedelta | None) else f"a {type(value).__name__}"
 
 
-def _no_timestamp(complaint: str, value: object) -> TypeError:
+def no_timestamp_error(complaint: str, value: object) -> TypeError:
     return TypeError(no_timestamp_message(complaint, value))
 
 
@@ -204,7 +204,7 @@ def no_timestamp_message(complaint: str, value: object) -> str:
     return f"{complaint}, not {kind}" + (f". Timestamp.{call} converts it" if call else "")
 
 
-def _unnamed(value: object) -> TypeError:
+def unnamed_node_error(value: object) -> TypeError:
     """``Clock`` was called with an argument that has no name."""
     example = ascii(value) if isinstance(value, str) and len(value) <= 64 else "'orders'"
     return TypeError(f"Clock() takes only arguments with a name, such as Clock(name={example})")
@@ -215,7 +215,7 @@ def clean(text: str) -> str:
     return "".join(each if each.isprintable() else "?" for each in text)
 
 
-def _line(error: object) -> str:
+def error_line(error: object) -> str:
     """The text of a foreign exception for a log: one line of limited length. It never raises."""
     try:
         text = str(error)
@@ -234,17 +234,17 @@ def file_path(name: str, value: Any) -> str:
     if not isinstance(value, str | os.PathLike) or isinstance(path := os.fspath(value), bytes):
         raise TypeError(f"{name} must be a path, not {type(value).__name__}")
     if not path:
-        raise ValueError(f"{name} must not be empty, got {_show(value)}")
+        raise ValueError(f"{name} must not be empty, got {short_repr(value)}")
     if "\0" in path:
-        raise ValueError(f"{name} must not have a NUL in it, got {_show(value)}")
+        raise ValueError(f"{name} must not have a NUL in it, got {short_repr(value)}")
     try:
         os.fsencode(path)
     except UnicodeEncodeError:
-        raise ValueError(f"{name} must be valid Unicode text, got {_show(value)}") from None
+        raise ValueError(f"{name} must be valid Unicode text, got {short_repr(value)}") from None
     return path
 
 
-def _span(time: timedelta) -> str:
+def duration_text(time: timedelta) -> str:
     """A duration for people: exact below two days, else rounded."""
     days = time.total_seconds() / 86_400
     if days >= 730:
@@ -252,10 +252,10 @@ def _span(time: timedelta) -> str:
     return f"{days:.1f} days" if days >= 2 else f"{time.total_seconds():.6f}".rstrip("0").rstrip(".") + " s"
 
 
-def _invalid(form: str, reason: str, position: int | None, value: object) -> InvalidTimestamp:
+def invalid_error(form: str, reason: str, position: int | None, value: object) -> InvalidTimestamp:
     where = "" if position is None else f" at position {position}"
     kind = "" if form == "fields" else f"not a timestamp ({form}): "  # a field may be an argument of a clock
-    message = f"{kind}{reason}{where}, got {_show(value)}"
+    message = f"{kind}{reason}{where}, got {short_repr(value)}"
     if isinstance(value, str) and (form, len(value)) == ("str", 32):
         message += ". Timestamp.from_hex converts 32 hexadecimal digits"
     if isinstance(value, str) and (form, len(value)) == ("hex", 51):
@@ -267,7 +267,7 @@ def _invalid(form: str, reason: str, position: int | None, value: object) -> Inv
     return InvalidTimestamp(message, form=form, reason=reason, position=position)
 
 
-def _drift(
+def drift_error(
     remote: Any, offset: timedelta, limit: timedelta, refused_nodes: int = 1, set_back: timedelta = timedelta()
 ) -> DriftError:
     message = drift_message(remote, offset, limit, refused_nodes, set_back)
@@ -279,19 +279,19 @@ def drift_message(
 ) -> str:
     """``refused_nodes`` and ``set_back`` are from the last ten minutes. They show which of both clocks is probably wrong."""
     if set_back and set_back >= offset - limit:
-        evidence = f"was set back by {_span(set_back)} within ten minutes, so check this host first"
+        evidence = f"was set back by {duration_text(set_back)} within ten minutes, so check this host first"
     elif refused_nodes >= SUSPECTS_ITSELF:
         evidence = f"has refused {refused_nodes} nodes within ten minutes, so check this host first"
     else:
         nodes = "one node" if refused_nodes <= 1 else f"{refused_nodes} nodes"
         evidence = f"has refused only {nodes} within ten minutes. If it accepts others, check that host first"
     return (
-        f"timestamp from node {remote.node:012x} is {_span(offset)} ahead; the drift limit is {_span(limit)}. "
+        f"timestamp from node {remote.node:012x} is {duration_text(offset)} ahead; the drift limit is {duration_text(limit)}. "
         f"Either that host's clock is ahead, or this clock is behind. This clock {evidence}."
     )
 
 
-def _epoch(why: str, epoch: int, proposed: int, remote: Any = None, wait_s: float = 0.0) -> EpochError:
+def epoch_error(why: str, epoch: int, proposed: int, remote: Any = None, wait_s: float = 0.0) -> EpochError:
     sender = "" if remote is None else f" from node {remote.node:012x}"
     refused = f"timestamp{sender} has epoch {proposed}, but this clock is in epoch {epoch}"
     message = {
@@ -306,7 +306,7 @@ def _epoch(why: str, epoch: int, proposed: int, remote: Any = None, wait_s: floa
     return EpochError(message, remote=remote, epoch=epoch, proposed=proposed)
 
 
-def _collision(remote: Any, last: Any) -> NodeCollision:
+def collision_error(remote: Any, last: Any) -> NodeCollision:
     message = (
         f"received {remote} with this clock's own node {remote.node:012x}, above its latest timestamp {last}. "
         "Another clock uses the same node id, or this one was restarted without last=."
@@ -314,18 +314,18 @@ def _collision(remote: Any, last: Any) -> NodeCollision:
     return NodeCollision(message, remote=remote, last=last)
 
 
-def _forked(node: int) -> ForkedClock:
+def forked_error(node: int) -> ForkedClock:
     message = (
         f"node {node:012x} belongs to the parent process. Create a clock in the child, or call reset() on this one."
     )
     return ForkedClock(message, node=node)
 
 
-def _exhausted(epoch: int) -> ClockError:
+def exhausted_error(epoch: int) -> ClockError:
     return ClockError(f"all timestamps of epoch {epoch} are used up. Advance the epoch.")
 
 
-def _not_ready() -> NotReady:
+def not_ready_error() -> NotReady:
     return NotReady(
         "this clock's flock has not synchronised yet. Wait with flock.ready(), or for the flock member of this host."
     )
@@ -344,14 +344,14 @@ _HEADER_REASONS = {
 }
 
 
-def _compiled_backend_required(feature: str) -> CompiledBackendRequired:
+def compiled_backend_required_error(feature: str) -> CompiledBackendRequired:
     return CompiledBackendRequired(
         f"{feature} needs the compiled backend, and this is the pure-Python one. Unset FLOCKTIME_PURE if it is set. Otherwise "
         "install Rust (https://rustup.rs), and then, in a copy of the repository: pip install --force-reinstall ."
     )
 
 
-def _main_interpreter_required() -> ImportError:
+def main_interpreter_required_error() -> ImportError:
     return ImportError(
         "flocktime's compiled backend works in the main interpreter only, and this is a subinterpreter. With mod_wsgi, set "
         "WSGIApplicationGroup %{GLOBAL}; with uWSGI, set single-interpreter = true. Or set FLOCKTIME_PURE=1 for the pure-Python "
@@ -359,7 +359,7 @@ def _main_interpreter_required() -> ImportError:
     )
 
 
-def _header(reason: str, length: int | None = None) -> HeaderError:
+def header_error(reason: str, length: int | None = None) -> HeaderError:
     if reason == "receiver_name":
         message = f"cannot make a header: the receiver's name must have 1 to 255 bytes, this one has {length}"
         return HeaderError(message, reason=reason)

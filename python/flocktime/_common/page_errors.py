@@ -7,7 +7,7 @@ from datetime import timedelta
 from errno import ENOENT
 
 from flocktime._common import export_from
-from flocktime._common.errors import ClockError, _FileError, _span
+from flocktime._common.errors import ClockError, _FileError, duration_text
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
@@ -43,7 +43,7 @@ class LeaseExpired(ClockError):
     errno: int | None = None
 
 
-def _page(path: str, why: str, what: str, number: int) -> PageError:
+def page_error(path: str, why: str, what: str, number: int) -> PageError:
     damaged = "its header is damaged" if what == "header" else "both of its lease records are damaged"
     failure = f"{what} failed: {os.strerror(number)}" if number else f"{what} failed"
     complaint = {
@@ -63,7 +63,7 @@ def _page(path: str, why: str, what: str, number: int) -> PageError:
     return PageError(f"cannot use the host page {path}: {complaint}", path=path, reason=why, errno=errno)
 
 
-def _lease_expired(path: str, timestamp: Timestamp, bound: Timestamp, errno: int | None) -> LeaseExpired:
+def lease_expired_error(path: str, timestamp: Timestamp, bound: Timestamp, errno: int | None) -> LeaseExpired:
     why = "its renewal is late" if errno is None else f"its renewal failed: {os.strerror(errno)}"
     ahead_s = (timestamp.physical_us - bound.physical_us) / 1e6
     beyond = f"{ahead_s:.6f} s" if timestamp.epoch == bound.epoch else f"{timestamp.epoch - bound.epoch} epochs"
@@ -71,7 +71,7 @@ def _lease_expired(path: str, timestamp: Timestamp, bound: Timestamp, errno: int
     return LeaseExpired(message, path=path, timestamp=timestamp, bound=bound, errno=errno)
 
 
-def _shared(path: str, node: int) -> PageError:
+def shared_error(path: str, node: int) -> PageError:
     message = (
         f"cannot reset the clock of the host page {path}, because all processes that open it use its node id {node:012x}. "
         "Advance the epoch, or stop them and remove the file. In tests, use a clock without a host page"
@@ -79,7 +79,7 @@ def _shared(path: str, node: int) -> PageError:
     return PageError(message, path=path, reason="shared")
 
 
-def _log_notice(path: str, before: str, verdict: str, followed_us: int, os_ahead_us: int) -> None:
+def log_notice(path: str, before: str, verdict: str, followed_us: int, os_ahead_us: int) -> None:
     """Log a change in what the clocks of a host page follow. The end of a state that was a warning is a warning too."""
     has_warned = before not in ("os", "flock")
     is_trouble = verdict not in ("os", "flock")
@@ -112,7 +112,7 @@ def _notice(verdict: str, followed_us: int, os_ahead_us: int) -> str:
 
 
 def _rounded(us: int) -> str:
-    return _span(timedelta(milliseconds=round(abs(us) / 1000)))
+    return duration_text(timedelta(milliseconds=round(abs(us) / 1000)))
 
 
 export_from("flocktime", globals())

@@ -6,7 +6,7 @@ from collections import namedtuple
 
 from flocktime._common import final
 from flocktime._common.arguments import number, seconds_us
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 from flocktime._pure.arithmetic import saturated_i64, saturated_u64, wrapped_i64
 from flocktime._pure.sources import ManualSource, OwnSource, Source
 
@@ -54,7 +54,7 @@ class SkewedSource(OwnSource):
         source: ManualSource | SkewedSource | None = None,
     ) -> None:
         if not abs(number("ppm", ppm)) <= 1_000_000:  # false for NaN too
-            raise ValueError(f"ppm must be from -1000000 to 1000000, got {_show(ppm)}")
+            raise ValueError(f"ppm must be from -1000000 to 1000000, got {short_repr(ppm)}")
         self._offset_ns = seconds_us("offset", offset, negative=True) * 1000
         self._ppm = float(ppm)
         self._base = Source(source)

@@ -14,7 +14,7 @@ from typing import ParamSpec
 
 from flocktime._common.arguments import checked_str as check_str
 from flocktime._common.arguments import seconds, similar
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 
 __all__ = ["anchor_ns", "check_no_url", "check_str", "identity", "peer_names", "text", "with_known_names"]
 
@@ -41,14 +41,14 @@ def text(name: str, value: str | None) -> str | None:
     try:
         check_str(name, value).encode()
     except UnicodeEncodeError:  # surrogates, which stand for bytes that were not UTF-8
-        raise ValueError(f"{name} must be valid Unicode text, got {_show(value)}") from None
+        raise ValueError(f"{name} must be valid Unicode text, got {short_repr(value)}") from None
     return value
 
 
 def check_no_url(name: str, value: str | None) -> None:
     """Raise ``ValueError`` for a URL, which the member would read as an odd host name."""
     if value is not None and "://" in value:
-        raise ValueError(f"{name} takes addresses such as 'orders.example:7700', not URLs, got {_show(value)}")
+        raise ValueError(f"{name} takes addresses such as 'orders.example:7700', not URLs, got {short_repr(value)}")
 
 
 def anchor_ns(anchor: bool | float | timedelta | None) -> int | None:

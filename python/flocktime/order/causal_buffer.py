@@ -14,7 +14,7 @@ from heapq import heappop
 from typing import Any, Final, Literal
 
 from flocktime._common.arguments import integer, seconds
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 from flocktime._common.stats import _Snapshot
 from flocktime._common.steady import monotonic
 from flocktime.order.delivery import NOTHING, Delivery, Log
@@ -299,11 +299,11 @@ class CausalBuffer:
         if origin is None:
             check_name(log)
             if self._progress._logs is not None and log not in self._progress._logs:
-                raise ValueError(f"{_show(log)} is not among the logs of this buffer")
+                raise ValueError(f"{short_repr(log)} is not among the logs of this buffer")
             origin = self._logs[log] = Log(log, bool(has_lane), self._positions.get(log, 0))
         if origin.has_lanes != bool(has_lane):
             raise ValueError(
-                f"{_show(log)} has lanes for some messages only. Without a key, use the lane {_show(log + '#')}"
+                f"{short_repr(log)} has lanes for some messages only. Without a key, use the lane {short_repr(log + '#')}"
             )
         return origin
 
@@ -340,9 +340,9 @@ class CausalBuffer:
         size = min(size, half)
         why = ""
         if self._held >= self._max_items or origin.held >= self._max_items // 2:
-            why = f"{self._held} messages are held, {origin.held} of them from {_show(origin.name)}"
+            why = f"{self._held} messages are held, {origin.held} of them from {short_repr(origin.name)}"
         elif self._held_bytes + size > self._max_bytes or origin.held_bytes + size > half:
-            why = f"{self._held_bytes} bytes are held, {origin.held_bytes} of them from {_show(origin.name)}"
+            why = f"{self._held_bytes} bytes are held, {origin.held_bytes} of them from {short_repr(origin.name)}"
         if why:
             raise self._full(delivery.message, delivery.log, delivery.position, why)
         held = Held(delivery, size, unmet.items())

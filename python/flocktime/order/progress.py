@@ -14,7 +14,7 @@ from typing import Any, Final
 from weakref import WeakSet
 
 from flocktime._common.arguments import seconds
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 from flocktime._common.interrupts import raise_interrupt
 from flocktime._common.steady import monotonic
 from flocktime.events.waiting import Deadline, take
@@ -71,14 +71,14 @@ class Progress:
 
     def __init__(self, logs: Iterable[str] | None = None, *, read: Callable[[str], Any] | None = None) -> None:
         if isinstance(logs, str):
-            raise TypeError(f"logs must be an iterable of names, got {_show(logs)}")
+            raise TypeError(f"logs must be an iterable of names, got {short_repr(logs)}")
         if read is not None and not callable(read):
             raise TypeError(f"read must be a function, not {type(read).__name__}")
         self._logs = None if logs is None else frozenset(logs)
         for log in self._logs or ():
             check_name(log)
             if "#" in log:
-                raise ValueError(f"logs must name logs without lanes, got {_show(log)}")
+                raise ValueError(f"logs must name logs without lanes, got {short_repr(log)}")
         self._skipped: set[str] = set()
         self._read = read
         self._positions: dict[str, int] = {}
@@ -148,7 +148,7 @@ class Progress:
 
             getLogger("flocktime").warning(
                 "nothing waits for the log %s, which is not among the logs of this Progress. Is its name right?",
-                _show(log),
+                short_repr(log),
             )
         return False
 
@@ -302,11 +302,11 @@ class Progress:
         log, needed = next(iter(missing.items()))
         reached = max(self._positions.get(log, 0), self._positions.get(log_of(log), 0))
         more = f", and {len(missing) - 1} more" if len(missing) > 1 else ""
-        message = f"not applied after {waited:.3f} s: {_show(log)} is at {reached}, and {needed} is needed{more}"
+        message = f"not applied after {waited:.3f} s: {short_repr(log)} is at {reached}, and {needed} is needed{more}"
         failed = next((log_of(name) for name in missing if log_of(name) in self._errors), None)
         cause = None if failed is None else self._errors[failed]
         if cause is not None:
-            message += f". The last read of {_show(failed)} has failed: {type(cause).__name__}: {cause}"
+            message += f". The last read of {short_repr(failed)} has failed: {type(cause).__name__}: {cause}"
         error = NotApplied(message, missing=missing, waited=waited)
         error.__cause__ = cause
         return error

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any
 from flocktime.stream.folds import Folding
 from flocktime.stream.merged import Merged
 from flocktime.stream.outcomes import Aside, Missed, Pane
-from flocktime.stream.panes import Panes, Window, _new
+from flocktime.stream.panes import Panes, Window, new_tuple
 from flocktime.stream.times import BEFORE_ALL, Microseconds, Numbers
 
 if TYPE_CHECKING:
@@ -184,7 +184,7 @@ class Aligned(Panes):
                 except Exception as error:
                     value, errors = self._value(state, error)
                     found += errors
-                found.append(_new(Pane, (key, start, end, epoch, value, "on-time", 0, ())))
+                found.append(new_tuple(Pane, (key, start, end, epoch, value, "on-time", 0, ())))
         recent = {key: merged for key, merged in self._recent.items() if merged.has_more(number)}
         self.outcomes += found
         self._recent, self._open_from = recent, number + 1

@@ -11,7 +11,7 @@ from decimal import Context, Decimal, InvalidOperation
 from operator import is_, itemgetter
 from typing import Any, Final
 
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 
 __all__ = [
     "EXACT",
@@ -122,7 +122,7 @@ def number_of_text(text: str) -> int | Decimal:
         return found
     # "1e999999" is part of a hash rather than a number. As an int, it would take minutes.
     if found is None or found.adjusted() >= 308:
-        raise ValueError(f"{_show(text)} is no number")
+        raise ValueError(f"{short_repr(text)} is no number")
     whole = int(found)
     return whole if whole == found else found
 

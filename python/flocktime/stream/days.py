@@ -6,7 +6,7 @@ from datetime import date, datetime, time, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from flocktime.stream.times import _START
+from flocktime.stream.times import START
 
 __all__ = ["Days"]
 
@@ -39,7 +39,7 @@ class Days:
         start, end, number = self._latest
         if not start <= ticks < end:
             seconds = self._scale.moved(ticks, 0) // self._scale.ticks(_SECOND)
-            day = (_START + seconds * _SECOND).astimezone(self._zone)
+            day = (START + seconds * _SECOND).astimezone(self._zone)
             # The first day of year 1 was a Monday.
             number = (day.toordinal() - 1) // self._length if self._length else day.year * 12 + day.month - 1
             number += self._scale.epoch(ticks) * _EPOCH
@@ -64,4 +64,4 @@ class Days:
 
     def _shown(self, local: datetime) -> list[int]:
         """The first and the last time when clocks show a time. If they skip it, the last one is when it would have been."""
-        return sorted(self._scale.ticks(local.replace(fold=fold) - _START) for fold in (0, 1))
+        return sorted(self._scale.ticks(local.replace(fold=fold) - START) for fold in (0, 1))

@@ -23,7 +23,7 @@ if TYPE_CHECKING:
 __all__ = ["Panes", "Window"]
 
 #: Creates a pane from a tuple in a third of the time.
-_new: Final = tuple.__new__
+new_tuple: Final = tuple.__new__
 
 
 class Window:
@@ -151,8 +151,8 @@ class Panes:
             value = self.folding.value(state)
         except Exception as error:
             value, errors = self._value(state, error)
-        pane = _new(Pane, (key, start, end, epoch, value, kind, index, replaces))
-        next_replaces = (_new(Pane, (key, start, end, epoch, value, kind, index, ())) if replaces else pane,)
+        pane = new_tuple(Pane, (key, start, end, epoch, value, kind, index, replaces))
+        next_replaces = (new_tuple(Pane, (key, start, end, epoch, value, kind, index, ())) if replaces else pane,)
         self.outcomes += (*errors, pane) if errors else (pane,)
         window.panes = next_replaces
         window.index = index + 1

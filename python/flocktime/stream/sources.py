@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._common.buffer_errors import BufferClosed
-from flocktime._common.errors import _line, _show
+from flocktime._common.errors import error_line, short_repr
 from flocktime.events import EventBuffer
 from flocktime.events.waiting import Deadline, wait, wait_async
 from flocktime.stream.outcomes import Aside, Pane
@@ -51,7 +51,7 @@ def panes(run: Run, records: Iterable[Any], aside: Callable[[Aside], object] | N
     if iscoroutinefunction(aside):
         raise TypeError("aside is a coroutine function: use run_async")
     steps = _of_buffer(run, records) if isinstance(records, EventBuffer) else run._steps(iter(records))
-    return _split(run, chain((None,), steps, _at_the_end(run)), aside or _log_some())
+    return _split(run, chain((None,), steps, _at_the_end(run)), aside or log_some())
 
 
 def _split(run: Run, steps: Iterator[None], aside: Callable[[Aside], object]) -> Iterator[Pane]:
@@ -81,11 +81,11 @@ def _at_the_end(run: Run) -> Iterator[None]:
     if report.bad == report.records > 0:
         record, error = run._first_bad
         raise ValueError(
-            f"no record could be used, the first one because of {_line(repr(error))}: {_remedy(record, error)}"
+            f"no record could be used, the first one because of {error_line(repr(error))}: {remedy_for(record, error)}"
         ) from error
 
 
-def _remedy(record: Any, error: Exception | None) -> str:
+def remedy_for(record: Any, error: Exception | None) -> str:
     """What to do about a record that could not be used."""
     if not isinstance(error, LookupError | TypeError):
         return "aside=print shows each record with its error"
@@ -94,7 +94,7 @@ def _remedy(record: Any, error: Exception | None) -> str:
             f"records must be dicts, not {type(record).__name__}, or each column a function, such as lambda record: record.at. "
             "For a table, use csv.DictReader, to_dict('records') of pandas, to_dicts() of Polars or to_pylist() of Arrow"
         )
-    return f"check the columns in the definition. That record has {', '.join(map(_show, islice(record.keys(), 20)))}"
+    return f"check the columns in the definition. That record has {', '.join(map(short_repr, islice(record.keys(), 20)))}"
 
 
 def _of_buffer(run: Run, buffer: EventBuffer) -> Iterator[None]:
@@ -122,7 +122,7 @@ async def panes_async(
     run: Run, records: AsyncIterable[Any] | EventBuffer, aside: Callable[[Aside], object] | None
 ) -> AsyncIterator[Pane]:
     """``panes`` for ``asyncio``. ``aside`` may be a coroutine function."""
-    aside = aside or _log_some()
+    aside = aside or log_some()
     waiting = run._windows.outcomes
     async for _ in _steps_async(run, records):
         while waiting:
@@ -162,7 +162,7 @@ async def _steps_async(run: Run, records: AsyncIterable[Any] | EventBuffer) -> A
         yield
 
 
-def _log_some() -> Callable[[Aside], None]:
+def log_some() -> Callable[[Aside], None]:
     """Log the 1st, 10th, 100th … aside of each reason."""
     counts: Counter[str] = Counter()
 
@@ -173,13 +173,13 @@ def _log_some() -> Callable[[Aside], None]:
                 "%s record, number %d of them: %s",
                 aside.reason,
                 counts[aside.reason],
-                f"{_described(aside)}. Pass aside= to receive such records",
+                f"{described_aside(aside)}. Pass aside= to receive such records",
             )
 
     return log
 
 
-def _described(aside: Aside) -> str:
+def described_aside(aside: Aside) -> str:
     """What is known about an aside, without its record: that may be long or secret."""
     found = [] if aside.position is None else [f"position {aside.position}"]
     if (partition := getattr(aside, "partition", None)) is not None:  # from Kafka
@@ -190,5 +190,5 @@ def _described(aside: Aside) -> str:
         (start, end), *others = aside.windows
         found.append(f"missing in the window from {start} to {end}" + f" and {len(others)} more" * bool(others))
     if aside.error is not None:
-        found.append(f"{type(aside.error).__name__}: {_line(aside.error)}")
+        found.append(f"{type(aside.error).__name__}: {error_line(aside.error)}")
     return ", ".join(found)

@@ -4,14 +4,16 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from flocktime.stream._extremes import DASH
 from flocktime.stream.columns import MISSING, Column
 from flocktime.stream.folds import _Count, _Max, _Mean, _Min, _Sum
-from flocktime.stream.query import Query
-from flocktime.stream.times import UNITS, _units, microseconds
+from flocktime.stream.times import UNITS, in_units, microseconds
 from flocktime.stream.windows import Session
+
+if TYPE_CHECKING:
+    from flocktime.stream.query import Query
 
 __all__ = ["aggregates", "check", "columns", "latest_start", "quoted", "span", "to_sql"]
 
@@ -109,7 +111,7 @@ def check(query: Query, reserved: Sequence[str] = RESERVED) -> None:
             "name the column with the arrivals, or leave arrival out"
         )
     for length in () if isinstance(window.size, str) else (window.size, window.offset, window.step):
-        if stream.unit and not isinstance(_units(microseconds(length), stream.unit), int):
+        if stream.unit and not isinstance(in_units(microseconds(length), stream.unit), int):
             raise ValueError(
                 f"{length} s is no whole number of unit={stream.unit!r}: store the times in a smaller unit"
             )
@@ -157,7 +159,7 @@ def quoted(name: Any, mark: str = '"') -> str:
 def span(length: int, unit: str | None) -> str:
     """Microseconds as SQL: a number in the unit of the columns, or an interval."""
     if unit is not None:
-        return repr(_units(length, unit))
+        return repr(in_units(length, unit))
     return f"INTERVAL '{length // 1_000_000}.{length % 1_000_000:06}' SECOND".replace(".000000", "")
 
 

@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from datetime import UTC, tzinfo
 from typing import Any, Final
 
-from flocktime._common.errors import _show
+from flocktime._common.errors import short_repr
 from flocktime.stream.times import LONGEST, Duration, duration, microseconds
 
 __all__ = ["Session", "Sliding", "Tumbling"]
@@ -50,7 +50,7 @@ class Tumbling:
         if isinstance(self.size, str) or self.zone is not None or isinstance(self.offset, tzinfo):
             raise TypeError(
                 f"size must be a number of seconds, or one of {', '.join(map(repr, CALENDAR))} with a zone, such as "
-                f"Tumbling('day', zone='Europe/Berlin'), got {_show(self.size)}"
+                f"Tumbling('day', zone='Europe/Berlin'), got {short_repr(self.size)}"
             )
         _set(self, size=duration("size", self.size, SHORTEST), offset=duration("offset", self.offset, -LONGEST))
         if abs(microseconds(self.offset)) >= microseconds(self.size):
@@ -137,7 +137,7 @@ def _zone_name(zone: Any) -> str:
         ZoneInfo(name)
     except (LookupError, ValueError, OSError) as error:
         remedy = "use a name such as 'Europe/Berlin'" if available_timezones() else "install tzdata"
-        raise ValueError(f"zone {_show(name)} is unknown: {remedy}") from error
+        raise ValueError(f"zone {short_repr(name)} is unknown: {remedy}") from error
     return name
 
 

@@ -17,7 +17,7 @@ from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import integer
-from flocktime._common.errors import _line, _show
+from flocktime._common.errors import error_line, short_repr
 from flocktime._common.steady import monotonic
 from flocktime.events.waiting import wake_task
 from flocktime.stream.outcomes import Aside, Pane
@@ -110,7 +110,7 @@ class EventFeed:
             elif isinstance(event, tuple) and len(event) >= 2 and isinstance(event[0], Timestamp):
                 stamped.append((event, _position(event[0]), _content(event[1])))
             else:
-                raise TypeError(f"events must be pairs (Timestamp, event), panes or asides, got {_show(event)}")
+                raise TypeError(f"events must be pairs (Timestamp, event), panes or asides, got {short_repr(event)}")
         wakers: set[Callable[[], object]] = set()
         with _lock:
             complete = b""
@@ -241,7 +241,7 @@ def _content(event: Any) -> bytes | str:
     try:
         return content(event)
     except Exception as error:  # also of methods of the event
-        return _line(error)
+        return error_line(error)
 
 
 def _position(timestamp: Timestamp) -> bytes:

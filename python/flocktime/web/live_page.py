@@ -9,7 +9,7 @@ from typing import Any, Final
 from urllib.parse import parse_qs
 
 from flocktime._backend import Timestamp
-from flocktime._common.errors import InvalidTimestamp, _show
+from flocktime._common.errors import InvalidTimestamp, short_repr
 from flocktime.flock import Flock
 from flocktime.web.feed import EventFeed
 from flocktime.web.files import Response, is_loopback, refusal, refuse, static_file
@@ -42,7 +42,7 @@ class LivePage:
 
     def __init__(self, flock: Flock | None = None, feed: EventFeed | None = None, *, hosts: Iterable[str] = ()) -> None:
         if not (isinstance(flock, Flock | None) and isinstance(feed, EventFeed | None) and (flock or feed)):
-            raise TypeError(f"LivePage needs a Flock, an EventFeed or both, got {_show(flock)} and {_show(feed)}")
+            raise TypeError(f"LivePage needs a Flock, an EventFeed or both, got {short_repr(flock)} and {short_repr(feed)}")
         if isinstance(hosts, str):
             raise TypeError(f"hosts must be a list of names, not one text: write [{hosts!r}]")
         self._history = None if flock is None else History(flock)

@@ -27,25 +27,25 @@ macro_rules! error {
 }
 pub(crate) use error;
 
-/// `flocktime._common.errors._show`: a short `repr` that never raises.
+/// `flocktime._common.errors.short_repr`: a short `repr` that never raises.
 pub(crate) fn shown(value: &Bound<'_, PyAny>) -> PyResult<String> {
-    imported!(value.py(), "flocktime._common.errors", "_show")?.call1((value,))?.extract()
+    imported!(value.py(), "flocktime._common.errors", "short_repr")?.call1((value,))?.extract()
 }
 
 /// `InvalidTimestamp` about this value.
 pub(crate) fn invalid<'py>(py: Python<'py>, form: &str, reason: &str, value: impl IntoPyObject<'py>) -> PyErr {
-    error!(py, "_invalid", (form, reason, py.None(), value))
+    error!(py, "invalid_error", (form, reason, py.None(), value))
 }
 
 /// `InvalidTimestamp` about a value that the core has refused.
 pub(crate) fn not_a_timestamp<'py>(py: Python<'py>, error: &InvalidTimestamp, value: impl IntoPyObject<'py>) -> PyErr {
-    error!(py, "_invalid", (error.form, &*error.reason, error.position, value))
+    error!(py, "invalid_error", (error.form, &*error.reason, error.position, value))
 }
 
 /// `TypeError`: `<complaint>, not <type>`, with the call that makes a timestamp of the value.
 #[cold]
 pub(crate) fn no_timestamp(complaint: &str, value: &Bound<'_, PyAny>) -> PyErr {
-    error!(value.py(), "_no_timestamp", (complaint, value))
+    error!(value.py(), "no_timestamp_error", (complaint, value))
 }
 
 /// `TypeError`: `<name> must be <wanted>, not <type>`.
@@ -88,7 +88,7 @@ pub(crate) fn refusal(
     Ok(match error {
         ClockError::Drift { remote, offset_us, limit_us } => {
             let (offset, limit, set_back) = (delta(py, offset_us)?, delta(py, limit_us)?, delta(py, set_back_us)?);
-            error!(py, "_drift", (stamp(py, remote), offset, limit, refused_nodes, set_back))
+            error!(py, "drift_error", (stamp(py, remote), offset, limit, refused_nodes, set_back))
         }
         ClockError::Epoch { remote, epoch, proposed, why } => {
             let (why, wait_us) = match why {
@@ -97,19 +97,23 @@ pub(crate) fn refusal(
                 EpochRefusal::NeedsForce => ("force", 0),
                 EpochRefusal::Top => ("top", 0),
             };
-            error!(py, "_epoch", (why, epoch, proposed, remote.map(|remote| stamp(py, remote)), wait_us as f64 / 1e6))
+            error!(
+                py,
+                "epoch_error",
+                (why, epoch, proposed, remote.map(|remote| stamp(py, remote)), wait_us as f64 / 1e6)
+            )
         }
-        ClockError::Collision { remote, last } => error!(py, "_collision", (stamp(py, remote), stamp(py, last))),
-        ClockError::Forked { node } => error!(py, "_forked", (node,)),
-        ClockError::Exhausted { epoch } => error!(py, "_exhausted", (epoch,)),
-        ClockError::Source(SourceFailed::NotReady) => error!(py, "_not_ready", ()),
+        ClockError::Collision { remote, last } => error!(py, "collision_error", (stamp(py, remote), stamp(py, last))),
+        ClockError::Forked { node } => error!(py, "forked_error", (node,)),
+        ClockError::Exhausted { epoch } => error!(py, "exhausted_error", (epoch,)),
+        ClockError::Source(SourceFailed::NotReady) => error!(py, "not_ready_error", ()),
         ClockError::Unleased { why: Unleased::Interrupted, .. } => raised("the wait for a lease was interrupted"),
         ClockError::Unleased { stamp: refused, leased, why } => {
             let errno = if let Unleased::Failed(errno) = why { Some(errno) } else { None };
             let bound = stamp(py, lowest(leased, refused.node()));
-            build(imported!(py, PAGE_ERRORS, "_lease_expired"), (page, stamp(py, refused), bound, errno))
+            build(imported!(py, PAGE_ERRORS, "lease_expired_error"), (page, stamp(py, refused), bound, errno))
         }
-        ClockError::Shared { node } => build(imported!(py, PAGE_ERRORS, "_shared"), (page, node)),
+        ClockError::Shared { node } => build(imported!(py, PAGE_ERRORS, "shared_error"), (page, node)),
         ClockError::Source(SourceFailed::Raised) => raised("the time source failed without an error"),
     })
 }

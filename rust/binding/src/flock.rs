@@ -253,10 +253,10 @@ fn member_error(py: Python<'_>, error: MemberError) -> PyErr {
         MemberError::System(text) => error!(py, "FlockError", (text,)),
         MemberError::Unavailable(status) => error!(py, "FlockError", (status.to_string(),)),
         MemberError::Order(refusal) => error!(py, "FlockError", (refusal.name(),)),
-        MemberError::ReceiverName(length) => error!(py, "_header", ("receiver_name", length)),
-        MemberError::Header(HeaderRefusal::Refused(refusal)) => error!(py, "_header", (refusal.counter(),)),
-        MemberError::Header(HeaderRefusal::Replayed) => error!(py, "_header", ("replayed",)),
-        MemberError::Header(HeaderRefusal::Own) => error!(py, "_header", ("own",)),
-        MemberError::Header(HeaderRefusal::NotReceived) => error!(py, "_header", ("not_received",)),
+        MemberError::ReceiverName(length) => error!(py, "header_error", ("receiver_name", length)),
+        MemberError::Header(HeaderRefusal::Refused(refusal)) => error!(py, "header_error", (refusal.counter(),)),
+        MemberError::Header(HeaderRefusal::Replayed) => error!(py, "header_error", ("replayed",)),
+        MemberError::Header(HeaderRefusal::Own) => error!(py, "header_error", ("own",)),
+        MemberError::Header(HeaderRefusal::NotReceived) => error!(py, "header_error", ("not_received",)),
     }
 }

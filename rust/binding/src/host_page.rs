@@ -84,7 +84,7 @@ pub(crate) fn log_notice(py: Python<'_>, page: &HostPage) -> PyResult<()> {
         Verdict::FlockKept => "flock kept",
     };
     let (path, before, verdict) = (page.path().as_os_str(), name(notice.before), name(notice.verdict));
-    let log = imported!(py, "flocktime._common.page_errors", "_log_notice")?;
+    let log = imported!(py, "flocktime._common.page_errors", "log_notice")?;
     log.call1((path, before, verdict, notice.followed_us, notice.os_ahead_us)).map(drop)
 }
 
@@ -137,7 +137,7 @@ fn refused(py: Python<'_>, path: &Path, fault: &Fault) -> PyErr {
         Fault::Taken { holder } => ("taken", "", i64::from(*holder)),
         Fault::Unsupported { what } => ("unsupported", *what, 0),
     };
-    build(imported!(py, "flocktime._common.page_errors", "_page"), (path.as_os_str(), why, what, number))
+    build(imported!(py, "flocktime._common.page_errors", "page_error"), (path.as_os_str(), why, what, number))
 }
 
 /// Creates a `PageStatus`.

@@ -154,7 +154,7 @@ pub(crate) struct PyFlockSource(pub(crate) Source);
 impl PyFlockSource {
     fn __call__(&self, py: Python<'_>) -> PyResult<i64> {
         self.0.wall_ns().map_err(|failed| match failed {
-            SourceFailed::NotReady => error!(py, "_not_ready", ()),
+            SourceFailed::NotReady => error!(py, "not_ready_error", ()),
             SourceFailed::Raised => PyRuntimeError::new_err("the base source cannot be read"),
         })
     }

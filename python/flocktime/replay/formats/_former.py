@@ -6,9 +6,9 @@ import re
 from collections.abc import Callable, Iterator
 from typing import Any, Final, TypeVar
 
-from flocktime.replay.formats.json_documents import DECODER, InvalidJson, _Text, described
+from flocktime.replay.formats.json_documents import DECODER, InvalidJson, JsonText, described
 from flocktime.replay.formats.json_spans import Documents, Place
-from flocktime.replay.formats.span_fields import _CALLED, Fields, _identity, _named
+from flocktime.replay.formats.span_fields import CALLED, Fields, first_text, read_id
 from flocktime.replay.formats.text import Text
 from flocktime.replay.recording import LAST_US, Limits, LogError
 from flocktime.replay.spans import Span
@@ -20,7 +20,7 @@ _NAME: Final = re.compile(r"\{[ \t\r\n]*\"([^\"\\]*)\"")
 _TYPES: Final = {dict: "an object", list: "a list", str: "a string"}
 
 
-class JsonReader(_Text):
+class JsonReader(JsonText):
     """A position in a JSON text, from which a program steps into objects and lists, or reads whole values."""
 
     def __init__(self, pieces: Iterator[str]) -> None:
@@ -131,7 +131,7 @@ def _checked(value: Any, kind: type[Kind], name: str, line: int) -> Kind | None:
 def identity(value: Fields, name: str, max_digits: int, line: int) -> str:
     """An id as 16 or 32 lower-case hexadecimal digits; empty if it is missing or zero."""
     try:
-        return _identity(value, (name,), max_digits)
+        return read_id(value, (name,), max_digits)
     except LogError as error:
         raise LogError(error.reason, line) from None
 
@@ -162,4 +162,4 @@ def in_range(number: int, name: str, line: int) -> int:
 
 def called_service(tags: Fields) -> str:
     """The service that a client has called, as far as its tags name it."""
-    return _named(tags, _CALLED)
+    return first_text(tags, CALLED)

@@ -125,10 +125,10 @@ def documents(pieces: Iterator[str], keep: Hook | None = None) -> Iterator[Docum
     >>> [(document.line, document.value) for document in documents(iter(['{"a": 1}', ' 2\\n[', '3]']))]
     [(1, {'a': 1}), (1, 2), (2, [3])]
     """
-    return _Text(pieces, json.JSONDecoder(object_hook=keep, strict=False)).documents()
+    return JsonText(pieces, json.JSONDecoder(object_hook=keep, strict=False)).documents()
 
 
-class _Text:
+class JsonText:
     """A position in a text that arrives in pieces. ``line`` is its line, from 1."""
 
     def __init__(self, pieces: Iterator[str], decoder: json.JSONDecoder) -> None:

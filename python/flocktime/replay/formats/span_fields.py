@@ -90,7 +90,7 @@ _SERVICE: Final = ("serviceName", "ServiceName", "resource_string_service$$name"
 _HOSTS: Final = ("hostname", "host.name", "ip", "k8s.pod.name", "service.instance.id")
 
 #: The attributes in which a client names what it calls, by the present and by earlier conventions of OpenTelemetry.
-_CALLED: Final = ("service.peer.name", "peer.service", "db.system.name", "db.system", "server.address", "net.peer.name")
+CALLED: Final = ("service.peer.name", "peer.service", "db.system.name", "db.system", "server.address", "net.peer.name")
 _URLS: Final = ("url.full", "http.url", "http.host")
 _PEERS: Final = ("network.peer.address", "net.sock.peer.addr", "net.peer.ip", "peer.address", "peer.ipv4")
 _HOST_OF_URL: Final = re.compile(r"(?:[\w+.-]+://)?(?:[^/?#@]*@)?(\[[^\]/]*\]|[^/?#:]+)")
@@ -109,7 +109,7 @@ _HEX: Final = re.compile(r"[0-9a-fA-F]+", re.ASCII)
 _MARKS: Final = {"flocktime.moved_by_ns": 1, "flocktime.moved_by_us": 1000}
 #: The attributes of a span that decide its kind and whether it was answered, and those in which a client names what it calls.
 TRAITS: Final = (*_ANSWERS, "span.kind", "@jaeger@warnings", "flocktime.moved_by_us")
-TRAITS_OF_CLIENTS: Final = (*_CALLED, *_URLS, *_PEERS)
+TRAITS_OF_CLIENTS: Final = (*CALLED, *_URLS, *_PEERS)
 _USED: Final = frozenset(("service.name", *_HOSTS, *_MARKS, *_WORDS, *TRAITS, *TRAITS_OF_CLIENTS))
 _MOVED: Final = re.compile(r"timestamps were adjusted by (-?[\d.hmsuµn]+)")
 _LENGTH: Final = re.compile(r"(-?)((?:\d{1,20}(?:\.\d{1,20})?(?:h|m|s|ms|µs|us|ns))+)", re.ASCII)
@@ -240,7 +240,7 @@ class SpanReader:
         """
         self._line = line
         ids = self._object(value, _CONTEXT) or value  # as consoles show them
-        trace, own_id = _identity(ids, _TRACE, 32), _identity(ids, _ID, 16)
+        trace, own_id = read_id(ids, _TRACE, 32), identity(ids, _ID, 16)
         if not trace or not own_id:
             raise LogError(f"the span has no {'id' if trace else 'traceId'}", line)
         events = _events(value)
@@ -288,8 +288,8 @@ class SpanReader:
         """The service and the address that an object names."""
         if value is not self._last[0]:  # one process has many spans
             tags = self.tags(value) or value  # SigNoz has them in the object itself
-            service = self._text(value, _SERVICE) or _named(tags, ("service.name",))
-            self._last = value, service, self._text(value, ("ipv4", "ipv6")) or _named(tags, _HOSTS)
+            service = self._text(value, _SERVICE) or first_text(tags, ("service.name",))
+            self._last = value, service, self._text(value, ("ipv4", "ipv6")) or first_text(tags, _HOSTS)
         return self._last[1:]
 
     def _moment(self, value: Fields, names: Mapping[str, int], moved_ns: int) -> int | None:
@@ -333,7 +333,7 @@ class SpanReader:
             if at_us is None:
                 self._ignore("an event within a span has no time")
             else:
-                text = self._text(event, _EVENT_NAME) or _named(self.tags(event), _WORDS)
+                text = self._text(event, _EVENT_NAME) or first_text(self.tags(event), _WORDS)
                 yield at_us, text or "(unnamed)"
 
     def _parent(self, value: Fields) -> str:
@@ -344,9 +344,9 @@ class SpanReader:
             for kind in ("CHILD_OF", "FOLLOWS_FROM"):
                 for each in references:
                     if each.get("refType", "CHILD_OF") == kind and _first(each, _TRACE)[1] in (None, trace):
-                        return _identity(each, _ID, 16)
+                        return read_id(each, _ID, 16)
             context = self._object(value, _PARENT_CONTEXT)
-            return _identity(context, _ID, 16) if context else _identity(value, _PARENT, 16)
+            return read_id(context, _ID, 16) if context else identity(value, _PARENT, 16)
         except LogError as error:
             self._ignore(error.reason)
             return ""
@@ -367,10 +367,10 @@ class SpanReader:
     def _called(self, value: Fields, tags: Fields) -> str:
         """The service that a client has called, as far as it names it."""
         remote = self._object(value, ("remoteEndpoint",)) or {}
-        if name := self._text(remote, _SERVICE) or _named(tags, _CALLED):
+        if name := self._text(remote, _SERVICE) or first_text(tags, CALLED):
             return name
-        url = _HOST_OF_URL.match(_named(tags, _URLS))
-        return url[1] if url else self._text(remote, ("ipv4", "ipv6")) or _named(tags, _PEERS)
+        url = _HOST_OF_URL.match(first_text(tags, _URLS))
+        return url[1] if url else self._text(remote, ("ipv4", "ipv6")) or first_text(tags, _PEERS)
 
     def tags(self, value: Fields) -> Fields:
         """The attributes of a span, an event or a process: a list of pairs, or an object."""
@@ -443,7 +443,7 @@ def _first(value: Fields, names: Iterable[str]) -> tuple[str, Any]:
     return "", None
 
 
-def _named(tags: Fields, names: Iterable[str]) -> str:
+def first_text(tags: Fields, names: Iterable[str]) -> str:
     return str(_first(tags, names)[1] or "")
 
 
@@ -499,7 +499,7 @@ def _moved_ns(value: Fields, tags: Fields) -> int:
     return (_length_ns(found[-1]) or 0) if found else 0
 
 
-def _identity(value: Fields, names: Iterable[str], max_digits: int) -> str:
+def read_id(value: Fields, names: Iterable[str], max_digits: int) -> str:
     """An id as 16 or 32 lower-case hexadecimal digits; empty if it is missing or zero."""
     name, found = _first(value, names)
     if found is None:

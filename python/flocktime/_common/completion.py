@@ -1,0 +1,20 @@
+"""What the compiled core calls when it is imported."""
+
+from __future__ import annotations
+
+from flocktime._common import Single
+from flocktime._common.clock_methods import ClockMethods
+from flocktime._common.timestamp_methods import TimestampMethods
+
+TYPE_CHECKING = False  # importing typing costs more than all of this package
+if TYPE_CHECKING:
+    from typing import Any
+
+
+def complete(core: Any) -> None:
+    """Give the compiled classes the methods that both backends share. The pure-Python classes inherit them."""
+    core.Clock._Timestamp, core.Timestamp._from_bytes = core.Timestamp, core.Timestamp.from_bytes
+    for kind, methods in ((core.Clock, ClockMethods), (core.Timestamp, TimestampMethods)):
+        for name, member in (vars(Single) | vars(methods)).items():
+            if callable(member) or isinstance(member, classmethod | property):
+                setattr(kind, name, member)
