@@ -217,6 +217,26 @@ def test_a_wrong_definition_commits_nothing(
         until(lambda: member.has(truth(settings, events)))
 
 
+def test_a_job_that_skips_all_messages_commits_nothing(broker: Broker, settings: Settings, caplog: Any) -> None:
+    """A misspelt header does not use up the topic either."""
+    broker.create(settings.topic)
+    broker.send(settings.topic, a_log(10, now() - HOUR, partitions=1))
+    with running(settings, records=lambda _: None):
+        until(lambda: "has skipped all messages" in caplog.text)
+    assert max(positions(broker, settings)) < 0
+
+
+def test_single_messages_after_the_end_of_the_log(broker: Broker, settings: Settings) -> None:
+    """Each of them counts, wherever the client believes to be after it has reported the end."""
+    ms = now() // 10_000 * 10_000 - HOUR
+    broker.create(settings.topic)
+    with running(settings, PUMPS) as member:
+        for count in (1, 2, 3):
+            broker.send(settings.topic, [Event(0, {"pump": "north", "at": ms}, ms)])
+            until(lambda count=count: member.has({("north", ms, 0): (count,)}))
+    assert positions(broker, settings) == [3]
+
+
 def documented(text: str, **names: Any) -> dict[str, Any]:
     """The names that a block of the page defines. Its call of ``results`` has no effect."""
     names |= {"json": json, "results": lambda *_, **__: None, "minutes": None, "kafka": None}

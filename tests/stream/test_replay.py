@@ -164,7 +164,8 @@ def test_a_message_has_any_number_of_records() -> None:
     shown = [
         each.position if isinstance(each, Checkpoint | fs.Aside) else (each.key, each.value["n"]) for each in found
     ]
-    assert shown == [1, 2, ("a", 1), ("b", 1), 3, ("a", 2), ("a", 3), 4, 4]
+    assert shown == [1, 2, ("a", 1), ("b", 1), 3, ("a", 3), 4, 4]
+    assert [each.value["n"] for each in found[-3].replaces] == [1]  # panes of one window never share an index
 
 
 def test_a_result_replaces_what_silence_has_shown() -> None:
