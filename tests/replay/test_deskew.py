@@ -15,7 +15,7 @@ import pytest
 from flocktime.cli.main import _parser
 from flocktime.replay import read_log
 from flocktime.replay._skew.evidence import Evidence, Process
-from flocktime.replay._skew.offsets import Offsets, Piece
+from flocktime.replay._skew.offsets import Offsets, Segment
 from flocktime.replay.deskew import Correction
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats.json_documents import DECODER
@@ -381,7 +381,7 @@ def test_what_cannot_be_done_is_refused(
 
 def test_the_report_says_how_a_clock_has_changed() -> None:
     """It names a drift, and does not call all spans of a clock moved if that was right until it was set."""
-    right, drifts = Piece(0, SECOND, 0, 0, -MS, MS), Piece(SECOND, 9 * SECOND, 20 * MS, -50e-6, 19 * MS, 21 * MS)
+    right, drifts = Segment(0, SECOND, 0, 0, -MS, MS), Segment(SECOND, 9 * SECOND, 20 * MS, -50e-6, 19 * MS, 21 * MS)
     correction = Correction(Offsets({"stock": [right, drifts]}), Evidence({"stock": Process(spans=9)}), {})
     assert correction.report() == [
         "stock was right then 20.000 ms behind at first, gaining 50.0 ppm",

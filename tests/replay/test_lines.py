@@ -18,7 +18,7 @@ from flocktime.cli.main import _parser
 from flocktime.cli.replay import command as replay_command
 from flocktime.cli.tail import command as tail
 from flocktime.replay import Limits, Recording, ReplayResult, read_log, read_logs, replay
-from flocktime.replay._skew.offsets import Offsets, Piece
+from flocktime.replay._skew.offsets import Offsets, Segment
 from flocktime.replay._summary import Summary, settle, summarise
 from flocktime.replay._tail.calls import calls_by_request, calls_in_lines
 from flocktime.replay._tail.cost import Costs, costs
@@ -315,9 +315,9 @@ def test_the_writer_moves_the_spans_of_wrong_clocks(tmp_path: Path) -> None:
         write(path, [*requests(draw, odd=False), "odd"])
         ((_, summary),) = summarise_all(path)
         middle = START_NS + 5 * 10**9
-        pieces = [Piece(middle, middle + 10**10, 7_000_000, 0, 0, 0)]
+        pieces = [Segment(middle, middle + 10**10, 7_000_000, 0, 0, 0)]
         offsets = Offsets({
-            process: [Piece(START_NS, middle, draw.randrange(-(10**9), 10**9), draw.choice([0, 1e-5]), 0, 0),
+            process: [Segment(START_NS, middle, draw.randrange(-(10**9), 10**9), draw.choice([0, 1e-5]), 0, 0),
                       *draw.choice([pieces, []])]
             for process in draw.sample(summary.processes, k=draw.randrange(len(summary.processes)))
         })  # fmt: skip
@@ -344,7 +344,7 @@ def test_traces_near_a_change_decide(tmp_path: Path) -> None:
         write(path, requests(random.Random(seed), odd=False))
         ((_, summary),) = summarise_all(path)
         middle = START_NS + 5 * 10**9
-        pieces = [Piece(START_NS, middle, 40_000_000, 0, 0, 0), Piece(middle, middle + 10**10, 0, 0, 0, 0)]
+        pieces = [Segment(START_NS, middle, 40_000_000, 0, 0, 0), Segment(middle, middle + 10**10, 0, 0, 0, 0)]
         found, expected = (Offsets(dict.fromkeys(summary.processes[::2], pieces)) for _ in range(2))
         settle([path], summary.names, found)
         spans = read_spans([path])[0]

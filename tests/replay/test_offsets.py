@@ -248,8 +248,8 @@ def test_clients_that_give_up_hide_no_wrong_clock() -> None:
     draw = Random(1)
     evidence = Evidence()
     for second in range(200):
-        there_ns = (draw.randrange(60 * MS, 900 * MS) if second % 8 else 54 * MS) - 70 * MS
-        evidence.add("pricing", "stock", second * SECOND, there_ns, 55 * MS - there_ns)
+        request_ns = (draw.randrange(60 * MS, 900 * MS) if second % 8 else 54 * MS) - 70 * MS
+        evidence.add("pricing", "stock", second * SECOND, request_ns, 55 * MS - request_ns)
         for server in ("pricing", "stock", "mail") if second % 2 else ():
             calls(evidence, second, "web", server, 70 * MS * (server == "pricing"))
     found = solve(evidence)

@@ -12,7 +12,7 @@ from datetime import timedelta
 
 from flocktime._common import Single
 from flocktime._common.arguments import seconds_us
-from flocktime._common.errors import epoch_error, invalid_error, no_timestamp_error, duration_text
+from flocktime._common.errors import duration_text, epoch_error, invalid_error, no_timestamp_error
 from flocktime._common.intervals import KERNEL_REFUSES, Interval, TimeUnknown, WaitTimeout
 from flocktime._common.steady import monotonic_ns
 

@@ -66,5 +66,7 @@ def checked_number(name: str, value: Any, least: float, most: float) -> float:
     """A number within these limits as a float."""
     found = number(name, value)
     if not least <= found <= most:  # also true of NaN
-        raise ValueError(f"{name} must be from {least:g} to {most:g}, got {short_repr(value)}. Leave out unknown values.")
+        raise ValueError(
+            f"{name} must be from {least:g} to {most:g}, got {short_repr(value)}. Leave out unknown values."
+        )
     return found

@@ -43,6 +43,7 @@ MEMBERS = {
     "flocktime.replay.lines.settle": "flocktime.replay._summary.settle",
     "flocktime.replay.lines.summarise": "flocktime.replay._summary.summarise",
     "flocktime.replay.lines.summary_of": "flocktime.replay._summary.summary_of",
+    "flocktime.replay.offsets.Piece": "flocktime.replay._skew.fits.Segment",
     "flocktime.simulation.Bar": "flocktime.simulation.Limit",
     "flocktime.simulation.InvalidLatencies": "flocktime.simulation.ScenarioError",
     "flocktime.simulation.Named": "flocktime.simulation.Accusation",

@@ -12,8 +12,8 @@ from typing import Final
 
 from flocktime._backend import read_edges, read_traces
 from flocktime.replay._skew.evidence import Evidence, Sampled
-from flocktime.replay._skew.offsets import NEAR, Offsets
-from flocktime.replay._skew.suspects import Diagnosis, Differences, diagnose_pairs
+from flocktime.replay._skew.offsets import NEAR_STEP_NS, Offsets
+from flocktime.replay._skew.suspects import Diagnosis, Differences, Pair, diagnose_pairs
 from flocktime.replay.formats import joined
 from flocktime.replay.formats._otlp_lines import DIVIDED, Lines, Unsuited
 from flocktime.replay.formats.text import OnRead
@@ -95,8 +95,8 @@ def settle(paths: Sequence[Path], names: Mapping[tuple[str, str], str], offsets:
     lines.on_trace = lambda spans: record("", spans, on_call)
     near = {
         number: [
-            (min(piece.until_ns, after.since_ns) - NEAR, max(piece.until_ns, after.since_ns) + NEAR)
-            for piece, after in pairwise(offsets.moves.get(process, ()))
+            (min(segment.until_ns, after.since_ns) - NEAR_STEP_NS, max(segment.until_ns, after.since_ns) + NEAR_STEP_NS)
+            for segment, after in pairwise(offsets.moves.get(process, ()))
         ]
         for number, process in enumerate(processes)
     }
@@ -152,9 +152,9 @@ class _Edges(Lines):
             if name in evidence.processes:
                 evidence.processes[name].clock = clock_at(address)
         found = Summary("OTLP", sorted(names.values()), self._events + events, names=names, evidence=evidence)
-        differences: dict[tuple[str, str], Differences] = {}
+        differences: dict[Pair, Differences] = {}
         for (cause, effect, kind), (smallest_us, (count, earlier, *beyond)) in sorted(self._tallies.items()):
-            pair = named[cause], named[effect]
+            pair = Pair(named[cause], named[effect])
             known = differences.setdefault(pair, Differences(smallest_us))
             unit_ns = max(evidence.processes[process].resolution_ns for process in pair)
             inverted = earlier if cause == effect else beyond[_UNITS_US.index(max(1, unit_ns // 1000)) - 1]

@@ -19,7 +19,7 @@ from typing import Any, Final, TypeAlias
 
 from flocktime._backend import write_moved
 from flocktime.replay._skew.evidence import Evidence
-from flocktime.replay._skew.offsets import FOREVER, Offsets, Piece, solve
+from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment, solve
 from flocktime.replay._summary import settle, summary_of
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats._otlp_lines import Lines, Unsuited
@@ -66,8 +66,8 @@ class Correction:
     def report(self) -> list[str]:
         """What was found, as sentences."""
         amounts: dict[str, list[str]] = {}
-        for process, pieces in self.offsets.moves.items():
-            amounts.setdefault(" then ".join(map(_in_words, pieces[:4])), []).append(process)
+        for process, segments in self.offsets.moves.items():
+            amounts.setdefault(" then ".join(map(_in_words, segments[:4])), []).append(process)
         found = [f"{', '.join(names)} {'was' if len(names) == 1 else 'were'} {how}" for how, names in amounts.items()]
         total = sum(process.spans for process in self.evidence.processes.values())
         moved = f"{'up to ' * self.offsets.was_set}{self.moved:,} of {total:,} spans moved"
@@ -127,13 +127,15 @@ class Correction:
         return changed
 
 
-def _in_words(piece: Piece) -> str:
+def _in_words(segment: Segment) -> str:
     """How wrong a clock was: the opposite of its correction."""
-    amount = f"{abs(piece.by_ns) / 1e6:,.3f} ms {'behind' if piece.by_ns > 0 else 'ahead'}" if piece.by_ns else "right"
-    if piece.slope:
-        return f"{amount} at first, {'losing' if piece.slope > 0 else 'gaining'} {abs(piece.slope) * 1e6:.1f} ppm"
-    low, high = sorted((abs(piece.at_least_ns), abs(piece.at_most_ns)))
-    return f"{amount} ({low / 1e6:,.3f} to {high / 1e6:,.3f})" if piece.by_ns and high < FOREVER else amount
+    amount = (
+        f"{abs(segment.by_ns) / 1e6:,.3f} ms {'behind' if segment.by_ns > 0 else 'ahead'}" if segment.by_ns else "right"
+    )
+    if segment.slope:
+        return f"{amount} at first, {'losing' if segment.slope > 0 else 'gaining'} {abs(segment.slope) * 1e6:.1f} ppm"
+    low, high = sorted((abs(segment.at_least_ns), abs(segment.at_most_ns)))
+    return f"{amount} ({low / 1e6:,.3f} to {high / 1e6:,.3f})" if segment.by_ns and high < FOREVER else amount
 
 
 def _dumped(value: Any, source: str) -> str:
@@ -228,9 +230,9 @@ class _Writer(Lines):
         """By how much the spans of each wrong clock are moved, by the number of the process; ``None`` if that changes."""
         moves = self._correction.offsets.moves
         return {
-            number: None if len(pieces) > 1 or pieces[0].slope else self.by_us(number, "", 0)
+            number: None if len(segments) > 1 or segments[0].slope else self.by_us(number, "", 0)
             for number, process in enumerate(self._processes)
-            if (pieces := moves.get(process))
+            if (segments := moves.get(process))
         }
 
     def moved(self, _: int, line: bytes) -> bytes:
@@ -267,8 +269,8 @@ def find_correction(
         return Correction(offsets, found.evidence, found.names, found.notes, is_lines=True)
     except (Unsuited, OSError):  # the usual reader says what is wrong
         spans, notes, errors = read_spans(paths, limits=limits, on_read=on_read)
-    for error in errors:
-        raise error
+    if errors:
+        raise errors[0]
     evidence = record("", spans).evidence
     offsets = solve(evidence, reference)
     if offsets.was_set:

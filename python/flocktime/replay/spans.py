@@ -268,14 +268,14 @@ class _Operations:
             waits = is_message and span.kind is None and cause.span.kind in ("PRODUCER", "SERVER")
             received = end if waits and end and start.us < cause.start.us else start
             edges.append(Edge(cause.start.event, received.event, kind, is_message))
-            back_ns = None
+            response_ns = None
             is_only = servers[cause.start] == 1 and self._only[cause.span.key, "CLIENT"] is cause
             if kind is EdgeKind.REQUEST and is_only and cause.span.answered and end and cause.end:
                 answers.append(Edge(end.event, cause.end.event, EdgeKind.RESPONSE, is_message))
-                back_ns = (cause.end.us - end.us) * 1000
+                response_ns = (cause.end.us - end.us) * 1000
             if is_message:
-                there_ns = (received.us - cause.start.us) * 1000
-                edge = evidence.add(cause.process, effect.process, cause.start.us * 1000, there_ns, back_ns)
+                request_ns = (received.us - cause.start.us) * 1000
+                edge = evidence.add(cause.process, effect.process, cause.start.us * 1000, request_ns, response_ns)
                 if on_call is not None:
                     on_call(span.trace, cause.process, effect.process, edge)
         return edges + answers

@@ -94,7 +94,9 @@ def remedy_for(record: Any, error: Exception | None) -> str:
             f"records must be dicts, not {type(record).__name__}, or each column a function, such as lambda record: record.at. "
             "For a table, use csv.DictReader, to_dict('records') of pandas, to_dicts() of Polars or to_pylist() of Arrow"
         )
-    return f"check the columns in the definition. That record has {', '.join(map(short_repr, islice(record.keys(), 20)))}"
+    return (
+        f"check the columns in the definition. That record has {', '.join(map(short_repr, islice(record.keys(), 20)))}"
+    )
 
 
 def _of_buffer(run: Run, buffer: EventBuffer) -> Iterator[None]:

@@ -42,7 +42,9 @@ class LivePage:
 
     def __init__(self, flock: Flock | None = None, feed: EventFeed | None = None, *, hosts: Iterable[str] = ()) -> None:
         if not (isinstance(flock, Flock | None) and isinstance(feed, EventFeed | None) and (flock or feed)):
-            raise TypeError(f"LivePage needs a Flock, an EventFeed or both, got {short_repr(flock)} and {short_repr(feed)}")
+            raise TypeError(
+                f"LivePage needs a Flock, an EventFeed or both, got {short_repr(flock)} and {short_repr(feed)}"
+            )
         if isinstance(hosts, str):
             raise TypeError(f"hosts must be a list of names, not one text: write [{hosts!r}]")
         self._history = None if flock is None else History(flock)

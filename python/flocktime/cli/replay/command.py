@@ -89,7 +89,9 @@ def _check_files(options: argparse.Namespace) -> None:
         raise CommandError("name a FILE, or try --sample")
     if len(options.files) > MAX_FILES:
         raise CommandError(f"at most {MAX_FILES} files at once, got {len(options.files)}")
-    for path in options.files if options.output is not None else ():
+    if options.output is None:
+        return
+    for path in options.files:
         with suppress(OSError):  # one of them does not exist
             if path.samefile(options.output):
                 raise CommandError(f"--output {options.output} would overwrite the input {path}")

@@ -4,10 +4,10 @@
 Both depend only on the set of spans, not on their order in the file, so every reader finds the same evidence.
 
 **Edges.** Each span whose parent is a span of another process adds one edge, from the start of the parent to the start of
-the span: ``cause_ns`` is the recorded start of the parent, and ``there_ns`` the recorded start of the span minus
-``cause_ns``. If the parent is a client without an error and the span a server, there is also an answer: ``back_ns`` is
-the end of the client minus the end of the server. All other edges have no ``back_ns``. An answer with
-``there_ns + back_ns < 0`` is dropped, and its edge stays: a server that worked longer than its client has waited has not
+the span: ``cause_ns`` is the recorded start of the parent, and ``request_ns`` the recorded start of the span minus
+``cause_ns``. If the parent is a client without an error and the span a server, there is also an answer: ``response_ns`` is
+the end of the client minus the end of the server. All other edges have no ``response_ns``. An answer with
+``request_ns + response_ns < 0`` is dropped, and its edge stays: a server that worked longer than its client has waited has not
 answered it, or has closed its span late, whatever the clocks show. Nor is there an answer if the client has several servers.
 
 **Sample.** Equal edges of a pair count once in its sample. It has the ``KEPT`` edges with the smallest hashes, by
@@ -20,7 +20,7 @@ not in the recording is none.
 from __future__ import annotations
 
 from collections.abc import Iterable, Mapping
-from dataclasses import astuple, dataclass, field
+from dataclasses import dataclass, field
 from heapq import nsmallest
 from operator import itemgetter
 from typing import Final
@@ -38,13 +38,13 @@ _COUNTERS: Final = ("spans", "in_seconds", "entries", "entries_in_ms", "roots", 
 Sampled = tuple[int, int, int | None]
 
 
-def edge_hash(cause_ns: int, there_ns: int) -> int:
+def edge_hash(cause_ns: int, request_ns: int) -> int:
     """A hash of 64 bits that decides whether an edge stays in the sample. All operations are modulo ``2**64``.
 
     >>> hex(edge_hash(1_790_000_000_000_000_000, -250_000))
     '0xf64732068eea2bc2'
     """
-    mixed = (cause_ns * 0x9E3779B97F4A7C15 + there_ns * 0xC2B2AE3D27D4EB4F) & _MASK
+    mixed = (cause_ns * 0x9E3779B97F4A7C15 + request_ns * 0xC2B2AE3D27D4EB4F) & _MASK
     mixed = ((mixed ^ mixed >> 32) * 0xD6E8FEB86659FD93) & _MASK
     return mixed ^ mixed >> 32
 
@@ -81,6 +81,11 @@ class Process:
     unit_ns: int = 1
 
     @property
+    def counts(self) -> list[int]:
+        """Its counters, in the order that ``Evidence.count`` takes."""
+        return [getattr(self, name) for name in _COUNTERS]
+
+    @property
     def resolution_ns(self) -> int:
         """The unit in which its clock is read.
 
@@ -103,7 +108,7 @@ class Evidence:
     """The clocks of a recording as seen by its messages.
 
     >>> evidence = Evidence()
-    >>> evidence.add("shop", "stock", cause_ns=1_000_000, there_ns=-39_500_000, back_ns=40_700_000)
+    >>> evidence.add("shop", "stock", cause_ns=1_000_000, request_ns=-39_500_000, response_ns=40_700_000)
     (1000000, -39500000, 40700000)
 
     Attributes:
@@ -127,10 +132,10 @@ class Evidence:
         for name, count in zip(_COUNTERS, counts, strict=True):
             setattr(known, name, getattr(known, name) + count)
 
-    def add(self, cause: str, effect: str, cause_ns: int, there_ns: int, back_ns: int | None = None) -> Sampled:
+    def add(self, cause: str, effect: str, cause_ns: int, request_ns: int, response_ns: int | None = None) -> Sampled:
         """Add an edge between two processes, and return it. The module describes its times."""
-        edge = cause_ns, there_ns, None if back_ns is None or there_ns + back_ns < 0 else back_ns
-        self.add_edges(cause, effect, {edge: edge_hash(cause_ns, there_ns)})
+        edge = cause_ns, request_ns, None if response_ns is None or request_ns + response_ns < 0 else response_ns
+        self.add_edges(cause, effect, {edge: edge_hash(cause_ns, request_ns)})
         return edge
 
     def add_edges(self, cause: str, effect: str, edges: Mapping[Sampled, int]) -> None:
@@ -143,6 +148,6 @@ class Evidence:
     def include(self, other: Evidence, names: Mapping[str, str]) -> None:
         """Add what other spans say of the same clocks, although their processes may have other names."""
         for process, counters in other.processes.items():
-            self.count(names.get(process, process), counters.clock, astuple(counters)[1:-1])
+            self.count(names.get(process, process), counters.clock, counters.counts)
         for (cause, effect), edges in other.edges.items():
             self.add_edges(names.get(cause, cause), names.get(effect, effect), edges)

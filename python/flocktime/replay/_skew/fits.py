@@ -16,9 +16,9 @@ from typing import Final, NamedTuple, TypeAlias
 
 __all__ = [
     "FOREVER",
-    "LATE",
+    "RESPONSE_TOLERANCE_NS",
     "Call",
-    "Piece",
+    "Segment",
     "allowed",
     "correction",
     "fitted",
@@ -28,38 +28,38 @@ __all__ = [
 ]
 
 #: Requests tell the offset of a clock to within this time, in nanoseconds.
-EXACT: Final = 500_000
-#: The same for answers.
-LATE: Final = 3_000_000
+REQUEST_TOLERANCE_NS: Final = 500_000
+#: The same for responses: some servers close their span a little after the response has left.
+RESPONSE_TOLERANCE_NS: Final = 3_000_000
 #: The fastest answers of a server arrive within this time of each other, in nanoseconds.
-TOGETHER: Final = 1_000_000
+CLUSTER_NS: Final = 1_000_000
 #: Answers that may be wrong by so much do not show that a clock has changed.
-SCATTERED: Final = 15_000_000
+MAX_SCATTER_NS: Final = 15_000_000
 #: Most ranges are narrower. In a wider one, a clock moves to this distance from the end that is nearer to zero.
-WIDE: Final = 2_000_000
+WIDE_RANGE_NS: Final = 2_000_000
 #: A server may stand still for almost this long, in nanoseconds.
-STALL: Final = 1_000_000_000
+MAX_STALL_NS: Final = 1_000_000_000
 #: Fewer calls prove nothing.
-ENOUGH: Final = 3
+MIN_CALLS: Final = 3
 #: A clock that gains or loses more than this share was set.
-DRIFT: Final = 500e-6
+MAX_DRIFT: Final = 500e-6
 #: A clock is set by less than this only if something does so regularly, and not more often than this, in nanoseconds. What looks
 #: like it are calls that wait for each other.
-SET: Final = 100_000_000
-POLL: Final = 60_000_000_000
+MIN_STEP_NS: Final = 100_000_000
+MIN_STEP_INTERVAL_NS: Final = 60_000_000_000
 #: Ranges over time come from at least this many successive calls.
-BLOCK: Final = 16
-#: A clock with fewer ranges for each of its pieces is many clocks, such as those of browsers.
-RANGES: Final = 4
+CALLS_PER_RANGE: Final = 16
+#: A clock with fewer ranges for each of its segments is many clocks, such as those of browsers.
+RANGES_PER_SEGMENT: Final = 4
 #: The largest share of the calls that may contradict a correction although they fit to the recorded times.
-FALSE: Final = 0.05
+MAX_CONTRADICTING_SHARE: Final = 0.05
 FOREVER: Final = 1 << 62
 
-#: The right time, the time from there to the start of the effect, and from the end of the effect to the answer.
+#: The right time of a call, and the apparent latencies of its request and its response. A message has no response.
 Call: TypeAlias = tuple[float, float, float | None]
 
 
-class Piece(NamedTuple):
+class Segment(NamedTuple):
     """The correction of a clock while it shows times from ``since_ns`` to ``until_ns``.
 
     A time is moved by ``by_ns + slope * (time - since_ns)``. The evidence allows a ``by_ns`` from ``at_least_ns`` to
@@ -78,8 +78,12 @@ class Piece(NamedTuple):
         return self.by_ns + round(self.slope * (time_ns - self.since_ns)) if self.slope else self.by_ns
 
     def distance_ns(self, time_ns: int) -> int:
-        """By how much a recorded time lies outside of this piece."""
+        """By how much a recorded time lies outside of this segment."""
         return max(self.since_ns - time_ns, time_ns - self.until_ns, 0)
+
+
+#: The result if no single clock fits the calls. It moves nothing, and counts as several corrections when placements are compared.
+NO_SINGLE_CLOCK: Final = (Segment(-FOREVER, FOREVER, 0, 0, -FOREVER, FOREVER),) * RANGES_PER_SEGMENT
 
 
 class _Range(NamedTuple):
@@ -100,7 +104,7 @@ class _Range(NamedTuple):
         """The most probable offset: none if that is possible, and not much more than necessary if the range is wide."""
         if self.least <= 0 <= self.most:
             return 0
-        half = min(self.high - self.low, 2 * WIDE) / 2
+        half = min(self.high - self.low, 2 * WIDE_RANGE_NS) / 2
         return self.low + half if self.least > 0 else self.high - half
 
 
@@ -122,9 +126,9 @@ def _common(ranges: Iterable[_Range], slope: float = 0, start_ns: float = 0) -> 
     low = least = -inf
     high = most = inf
     for each in ranges:
-        by = slope * (start_ns - each.at_ns)
-        low, high = max(low, each.low + by), min(high, each.high + by)
-        least, most = max(least, each.least + by), min(most, each.most + by)
+        outgoing = slope * (start_ns - each.at_ns)
+        low, high = max(low, each.low + outgoing), min(high, each.high + outgoing)
+        least, most = max(least, each.least + outgoing), min(most, each.most + outgoing)
     return _Range(start_ns, low, high, least, most)
 
 
@@ -135,42 +139,46 @@ def _ranges(calls: Sequence[Call]) -> list[_Range]:
     """
     if not calls:
         return []
-    (high, at_ns), *others = sorted((there, at_ns) for at_ns, there, _ in calls)
+    (high, at_ns), *others = sorted((request, at_ns) for at_ns, request, _ in calls)
     sure = others[0][0] if len(others) > 20 else high  # one odd span of many does not decide
-    found = [_Range(at_ns, high=max(high, sure - LATE), most=sure + EXACT)]
-    answers = sorted((back, at_ns) for at_ns, _, back in calls if back is not None)
-    enough = max(ENOUGH, min(len(answers), 4) + len(answers) // 32)
-    within_ns = TOGETHER
+    found = [_Range(at_ns, high=max(high, sure - RESPONSE_TOLERANCE_NS), most=sure + REQUEST_TOLERANCE_NS)]
+    answers = sorted((response, at_ns) for at_ns, _, response in calls if response is not None)
+    enough = max(MIN_CALLS, min(len(answers), 4) + len(answers) // 32)
+    within_ns = CLUSTER_NS
     together = [0]
     while len(answers) >= enough and max(together) < len(answers):
         last = 0
         together = []  # for each answer, the number of those that arrived with it or soon after
-        for first, (back, _) in enumerate(answers):
-            while last < len(answers) and answers[last][0] <= back + within_ns:
+        for first, (response, _) in enumerate(answers):
+            while last < len(answers) and answers[last][0] <= response + within_ns:
                 last += 1
             together.append(last - first)
         for first, count in enumerate(together):
-            back, at_ns = answers[first + count // 2]
-            if 2 * count >= max(together) and count >= enough and _are_apart(answers[first : first + count], -back):
-                return [*found, _Range(at_ns, low=-back, least=-back - 3 * within_ns)]
+            response, at_ns = answers[first + count // 2]
+            if 2 * count >= max(together) and count >= enough and _are_apart(answers[first : first + count], -response):
+                return [*found, _Range(at_ns, low=-response, least=-response - 3 * within_ns)]
         within_ns *= 2
     return found
 
 
 def _are_apart(answers: Sequence[tuple[float, float]], late_ns: float) -> bool:
     """Whether answers come from several moments: a server that stands still for some time delays all of that time alike."""
+    if not 0 < late_ns < MAX_STALL_NS:
+        return True
     moments, last_ns = 0, -inf
-    for at_ns in sorted(at_ns for _, at_ns in answers) if 0 < late_ns < STALL else ():
+    for at_ns in sorted(at_ns for _, at_ns in answers):
         if at_ns - last_ns >= late_ns:
             moments, last_ns = moments + 1, at_ns
-    return moments >= ENOUGH or not 0 < late_ns < STALL
+    return moments >= MIN_CALLS
 
 
-def _gains(to: Sequence[Call], by: Sequence[Call]) -> list[tuple[float, float, float]]:
+def _gains(incoming: Sequence[Call], outgoing: Sequence[Call]) -> list[tuple[float, float, float]]:
     """By which share a clock gains time, between fast calls that are an eighth of all apart: from, to, and the share."""
-    both = ((sign, call) for sign, calls in ((1, to), (-1, by)) for call in calls)
+    both = ((sign, call) for sign, calls in ((1, incoming), (-1, outgoing)) for call in calls)
     answered = sorted(
-        (at, sign * (there - back) / 2, there + back) for sign, (at, there, back) in both if back is not None
+        (at, sign * (request - response) / 2, request + response)
+        for sign, (at, request, response) in both
+        if response is not None
     )
     usual = sorted(wait for *_, wait in answered)[len(answered) // 2] if answered else 0
     fast = [(at, offset) for at, offset, wait in answered if wait <= usual]
@@ -178,7 +186,7 @@ def _gains(to: Sequence[Call], by: Sequence[Call]) -> list[tuple[float, float, f
     return [
         (start, end, (later - offset) / (end - start))
         for (start, offset), (end, later) in pairs
-        if LATE < abs(later - offset) < DRIFT * (end - start)
+        if RESPONSE_TOLERANCE_NS < abs(later - offset) < MAX_DRIFT * (end - start)
     ]
 
 
@@ -188,9 +196,9 @@ def _over_time(calls: Sequence[Call], gains: Sequence[tuple[float, float, float]
     A block of calls grows until its answers agree: while a server is overloaded, all of its clients may give up.
     """
     found: list[_Range] = []
-    has_answers = any(back is not None for _, _, back in calls)
+    has_answers = any(response is not None for _, _, response in calls)
     start = 0
-    for end in range(BLOCK, len(calls) + BLOCK, BLOCK):
+    for end in range(CALLS_PER_RANGE, len(calls) + CALLS_PER_RANGE, CALLS_PER_RANGE):
         block = calls[start:end]
         middle = block[len(block) // 2][0]
         near = sorted(gain for since, until, gain in gains if since <= middle <= until)
@@ -205,15 +213,15 @@ def _over_time(calls: Sequence[Call], gains: Sequence[tuple[float, float, float]
 
 def _agree(ranges: Sequence[_Range]) -> bool:
     """Whether the ranges of some calls have one from answers that arrived together."""
-    return len(ranges) == 2 and ranges[1].low - ranges[1].least < SCATTERED
+    return len(ranges) == 2 and ranges[1].low - ranges[1].least < MAX_SCATTER_NS
 
 
 def _steady(calls: Sequence[Call], gain: float) -> list[_Range]:
     """The ranges of calls between which the clock gains time."""
     start = calls[0][0]
     steady = [
-        (at, there - gain * (at - start), None if back is None else back + gain * (at - start))
-        for at, there, back in calls
+        (at, request - gain * (at - start), None if response is None else response + gain * (at - start))
+        for at, request, response in calls
     ]
     return [_Range(at, *(end + gain * (at - start) for end in ends)) for at, *ends in _ranges(steady)]
 
@@ -230,8 +238,8 @@ def _line(ranges: Sequence[_Range]) -> _Line | None:
     for _ in range(20):  # no steeper than necessary
         low, low_at = max((ns - slope * at, at) for ns, at in lows)
         high, high_at = min((ns - slope * at, at) for ns, at in highs)
-        steep = steep or (DRIFT if low_at > high_at else -DRIFT)
-        if high - low < TOGETHER and (low_at > high_at) == (steep > 0):
+        steep = steep or (MAX_DRIFT if low_at > high_at else -MAX_DRIFT)
+        if high - low < CLUSTER_NS and (low_at > high_at) == (steep > 0):
             flat = slope
         else:
             steep = slope
@@ -252,8 +260,10 @@ def _lines(ranges: list[_Range]) -> list[_Line]:
             else:
                 step //= 2
         for _ in range(3):  # a bound of the same calls may fit to the line before, too
-            start -= bool(start and _line(ranges[start - 1 : end]))
-        lines += [line for line in (_line(ranges[start:end]),) if line]
+            if start and _line(ranges[start - 1 : end]):
+                start -= 1
+        if line := _line(ranges[start:end]):
+            lines.append(line)
         start = end
     return lines
 
@@ -262,25 +272,25 @@ def _are_restless(lines: Sequence[_Line], end_ns: float) -> bool:
     """Whether a clock would have been set by little and often."""
     ends = [line.start_ns for line in lines[2:]] + [end_ns]
     return any(
-        abs(after.offset_ns - before.at(after.start_ns)) < SET
-        and min(after.start_ns - before.start_ns, end - after.start_ns) < POLL
+        abs(after.offset_ns - before.at(after.start_ns)) < MIN_STEP_NS
+        and min(after.start_ns - before.start_ns, end - after.start_ns) < MIN_STEP_INTERVAL_NS
         for before, after, end in zip(lines, lines[1:], ends, strict=False)
     )
 
 
-def is_blamed(piece: Piece, partners: Iterable[Sequence[tuple[float, float, float]]]) -> bool:
+def is_blamed(segment: Segment, partners: Iterable[Sequence[tuple[float, float, float]]]) -> bool:
     """Whether the calls with most partners fit to a correction, or none fit only without it.
 
     Args:
-        piece: the correction.
+        segment: the correction.
         partners: what the calls with each of them allow, by the time that the clock has shown.
     """
     votes = []
     for calls in partners:
         fits = [
-            (at, least <= -piece.at(round(at)) <= most, least <= 0 <= most)
+            (at, least <= -segment.at(round(at)) <= most, least <= 0 <= most)
             for at, least, most in calls
-            if piece.since_ns <= at <= piece.until_ns
+            if segment.since_ns <= at <= segment.until_ns
         ]
         votes.append([(at, with_it - without) for at, with_it, without in fits if with_it != without])
     times = [at for each in votes for at, vote in each if vote > 0] or [0]
@@ -290,91 +300,122 @@ def is_blamed(piece: Piece, partners: Iterable[Sequence[tuple[float, float, floa
     return not against or sum(total > 0 for total in sums) > against
 
 
-def allowed(to: Sequence[Call], by: Sequence[Call], shown: bool = False) -> list[tuple[float, float, float]]:
+def allowed(
+    incoming: Sequence[Call], outgoing: Sequence[Call], shown: bool = False
+) -> list[tuple[float, float, float]]:
     """What single calls allow: the right time, or the one that the clock has ``shown``, and the least and the most offset."""
     return [
-        *((at + shown * there, -inf if back is None else -back - LATE, there + EXACT) for at, there, back in to),
-        *((at - shown * there, -there - EXACT, inf if back is None else back + LATE) for at, there, back in by),
+        *(
+            (
+                at + shown * request,
+                -inf if response is None else -response - RESPONSE_TOLERANCE_NS,
+                request + REQUEST_TOLERANCE_NS,
+            )
+            for at, request, response in incoming
+        ),
+        *(
+            (
+                at - shown * request,
+                -request - REQUEST_TOLERANCE_NS,
+                inf if response is None else response + RESPONSE_TOLERANCE_NS,
+            )
+            for at, request, response in outgoing
+        ),
     ]
 
 
-def fitted(to: Sequence[Call], by: Sequence[Call]) -> list[Piece]:
+def fitted(incoming: Sequence[Call], outgoing: Sequence[Call]) -> list[Segment]:
     """The corrections of a clock, one after the other; none if it is right.
 
     Args:
-        to: the calls from known clocks to this one, in the order of their times.
-        by: the calls from this clock to known ones.
+        incoming: the calls from known clocks to this one, in the order of their times.
+        outgoing: the calls from this clock to known ones.
     """
-    every = _common([*_ranges(to), *(each.reversed() for each in _ranges(by))])
-    gains = _gains(to, by)
-    ranges = sorted([*_over_time(to, gains), *(each.reversed() for each in _over_time(by, gains, -1))])
-    if every.least <= every.most and all(each.least - WIDE <= every.middle <= each.most + WIDE for each in ranges):
-        return [_piece(_Line(0, every.middle, 0, every), -FOREVER, FOREVER)] if every.middle else []
+    every = _common([*_ranges(incoming), *(each.reversed() for each in _ranges(outgoing))])
+    gains = _gains(incoming, outgoing)
+    ranges = sorted([*_over_time(incoming, gains), *(each.reversed() for each in _over_time(outgoing, gains, -1))])
+    if every.least <= every.most and all(
+        each.least - WIDE_RANGE_NS <= every.middle <= each.most + WIDE_RANGE_NS for each in ranges
+    ):
+        return [_segment(_Line(0, every.middle, 0, every), -FOREVER, FOREVER)] if every.middle else []
     lines = _lines(ranges)
-    if len(lines) > max(2, len(ranges) // RANGES) or _are_restless(lines, ranges[-1].at_ns):
-        return [Piece(-FOREVER, FOREVER, 0, 0, -FOREVER, FOREVER)] * RANGES
+    if len(lines) > max(2, len(ranges) // RANGES_PER_SEGMENT) or _are_restless(lines, ranges[-1].at_ns):
+        return list(NO_SINGLE_CLOCK)
     if not any(line.offset_ns or line.slope for line in lines):
         return []
-    singles = sorted(allowed(to, by))
+    return _segments(lines, sorted(allowed(incoming, outgoing)))
+
+
+def _segments(lines: Sequence[_Line], singles: Sequence[tuple[float, float, float]]) -> list[Segment]:
+    """The corrections for successive lines. ``singles`` is what each call allows, which shows when the clock was set."""
     since, until = [singles[0][0] if lines[0].slope else -FOREVER], []
-    for before, after, end in zip(lines, lines[1:], [*(line.start_ns for line in lines[2:]), inf], strict=False):
-        # Single calls show when the clock was set: they contradict that moment least.
-        clear = [
-            (at, least <= after.at(at) <= most)
-            for at, least, most in singles
-            if before.start_ns <= at <= end and (least <= after.at(at) <= most) != (least <= before.at(at) <= most)
-        ]
-        score = [0, *accumulate(1 if is_after else -1 for _, is_after in clear)]
-        first = score.index(min(score))
-        since.append(clear[first - 1][0] if first else before.start_ns)
-        until.append(clear[first][0] if first < len(clear) else after.start_ns)
+    ends = [*(line.start_ns for line in lines[2:]), inf]
+    for before, after, end in zip(lines, lines[1:], ends, strict=False):
+        last_ns, first_ns = _step(before, after, [each for each in singles if before.start_ns <= each[0] <= end])
+        since.append(last_ns)
+        until.append(first_ns)
     until.append(singles[-1][0] if lines[-1].slope else FOREVER)
-    return [_piece(line, start, end) for line, start, end in zip(lines, since, until, strict=True)]
+    return [_segment(line, start, end) for line, start, end in zip(lines, since, until, strict=True)]
 
 
-def _piece(line: _Line, since_ns: float, until_ns: float) -> Piece:
+def _step(before: _Line, after: _Line, singles: Sequence[tuple[float, float, float]]) -> tuple[float, float]:
+    """The two calls between which a clock was set: the fewest calls contradict that moment."""
+    clear = [
+        (at, least <= after.at(at) <= most)
+        for at, least, most in singles
+        if (least <= after.at(at) <= most) != (least <= before.at(at) <= most)
+    ]
+    score = [0, *accumulate(1 if is_after else -1 for _, is_after in clear)]
+    first = score.index(min(score))
+    return clear[first - 1][0] if first else before.start_ns, clear[first][0] if first < len(clear) else after.start_ns
+
+
+def _segment(line: _Line, since_ns: float, until_ns: float) -> Segment:
     """The correction of a clock that is wrong by a line from one right time to another."""
     by_ns = -round(line.at(since_ns))
-    least, most = (round(max(-FOREVER, min(by, FOREVER))) for by in sorted((-line.range.high, -line.range.low)))
+    least, most = (
+        round(max(-FOREVER, min(outgoing, FOREVER))) for outgoing in sorted((-line.range.high, -line.range.low))
+    )
     since, until = max(round(since_ns) - by_ns, -FOREVER), min(round(until_ns + line.at(until_ns)), FOREVER)
-    return Piece(since, until, by_ns, -line.slope / (1 + line.slope), least, most)
+    return Segment(since, until, by_ns, -line.slope / (1 + line.slope), least, most)
 
 
-def uncertainty(piece: Piece) -> float:
+def uncertainty(segment: Segment) -> float:
     """By how much a correction may be wrong, in nanoseconds: see ``_Range.middle``."""
-    width = piece.at_most_ns - piece.at_least_ns
-    return width - min(width, 2 * WIDE) / 2
+    width = segment.at_most_ns - segment.at_least_ns
+    return width - min(width, 2 * WIDE_RANGE_NS) / 2
 
 
-def correction(pieces: Iterable[Piece], ns: float) -> int:
+def correction(segments: Iterable[Segment], ns: float) -> int:
     """The correction of a clock at a right time."""
-    nearest = min(pieces, key=lambda piece: piece.distance_ns(round(ns) - piece.by_ns), default=None)
+    nearest = min(segments, key=lambda segment: segment.distance_ns(round(ns) - segment.by_ns), default=None)
     return nearest.at(round(ns)) if nearest else 0
 
 
-def is_probable(pieces: Sequence[Piece], to: Sequence[Call], by: Sequence[Call]) -> bool:
+def is_probable(segments: Sequence[Segment], incoming: Sequence[Call], outgoing: Sequence[Call]) -> bool:
     """Whether enough calls fit to corrected times only, and nearly none to the recorded times only.
 
     An answer supports a correction only if it is early by more than its round trip: a far server may stream its answers. It
     contradicts one only if its round trip is as short as those of the supporting calls: its client may have given up.
     """
 
-    def fits(offset: float, there: float, back: float, late: float = LATE) -> bool:
-        return -back - late <= offset <= there + EXACT
+    def fits(offset: float, request: float, response: float, late: float = RESPONSE_TOLERANCE_NS) -> bool:
+        return -response - late <= offset <= request + REQUEST_TOLERANCE_NS
 
     calls = [
-        (-sign * correction(pieces, at), there, inf if back is None else back)
-        for sign, each in ((1, to), (-1, by))
-        for at, there, back in each
+        (-sign * correction(segments, at), request, inf if response is None else response)
+        for sign, each in ((1, incoming), (-1, outgoing))
+        for at, request, response in each
     ]
     trips = [
-        there + back
-        for offset, there, back in calls
-        if fits(offset, there, back) and not fits(0, there, back, max(LATE, there + back))
+        request + response
+        for offset, request, response in calls
+        if fits(offset, request, response)
+        and not fits(0, request, response, max(RESPONSE_TOLERANCE_NS, request + response))
     ]
-    usual = median_low(trips or [0]) + LATE
+    usual = median_low(trips or [0]) + RESPONSE_TOLERANCE_NS
     against = sum(
-        fits(0, there, back) and not fits(offset, there, back if there + back <= usual else inf)
-        for offset, there, back in calls
+        fits(0, request, response) and not fits(offset, request, response if request + response <= usual else inf)
+        for offset, request, response in calls
     )
-    return len(trips) >= ENOUGH and against <= FALSE * (against + len(trips))
+    return len(trips) >= MIN_CALLS and against <= MAX_CONTRADICTING_SHARE * (against + len(trips))

@@ -11,14 +11,26 @@ from __future__ import annotations
 
 from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
+from typing import NamedTuple
 
+from flocktime.replay._skew.clocks import clocks_of
 from flocktime.replay._skew.evidence import Evidence, Process
-from flocktime.replay._skew.offsets import FOREVER, Piece, clocks_of, milliseconds, solve
+from flocktime.replay._skew.fits import FOREVER, Segment
+from flocktime.replay._skew.offsets import milliseconds, solve
 from flocktime.replay.recording import EdgeKind, Recording
 
 __all__ = ["Diagnosis", "Differences", "Suspect", "diagnose", "diagnose_pairs", "milliseconds"]
 
-Pair = tuple[str, str]
+
+class Pair(NamedTuple):
+    """The processes at both ends of edges."""
+
+    cause: str
+    effect: str
+
+    def end(self, *, ahead: bool) -> str:
+        """The process that an inversion shows to be ahead, or the one that it shows to be behind."""
+        return self.cause if ahead else self.effect
 
 
 @dataclass(slots=True)
@@ -158,7 +170,7 @@ def diagnose(recording: Recording) -> Diagnosis:
         difference_us = effect.wall_us - cause.wall_us
         if edge.is_message and not has_spans:
             evidence.add(cause.process, effect.process, cause.wall_us * 1000, difference_us * 1000)
-        edges = offsets.setdefault((cause.process, effect.process), Differences(difference_us))
+        edges = offsets.setdefault(Pair(cause.process, effect.process), Differences(difference_us))
         edges.edges += 1
         resolution_us = max(units.get(cause.process, 1), units.get(effect.process, 1))
         if difference_us < (0 if cause.process == effect.process else -resolution_us):
@@ -176,7 +188,7 @@ def diagnose_pairs(
     """The same, if the edges between each pair of processes were counted already."""
     found = Diagnosis(has_times)
     found.within = sum(edges.inverted for (cause, effect), edges in offsets.items() if cause == effect)
-    between = {pair: edges for pair, edges in offsets.items() if pair[0] != pair[1]}
+    between = {pair: edges for pair, edges in offsets.items() if pair.cause != pair.effect}
     found.compared = sum(edges.edges for edges in between.values())
     known = {process for pair in between for process in pair}
     found.not_compared = [process for process in processes if process not in known]
@@ -185,52 +197,79 @@ def diagnose_pairs(
     found.between = sum(edges.inverted for edges in wrong.values())
     found.pairs = len(wrong)
     if wrong:
-        worst = min(wrong, key=lambda pair: (wrong[pair].smallest_us, pair))
-        sides = [_suspect(process, process == worst[0], offsets) for process in reversed(worst)]
-        found.largest = max(sides, key=lambda suspect: suspect.explained)
-        solved = solve(evidence)
-        clock_of = clocks_of(evidence)
-        is_pair = len({clock_of.get(process, process) for process in known}) <= 2
-        # Two clocks that may be wrong in the same direction may both be right, and all others wrong.
-        are_rivals = len({pieces[0].by_ns < 0 for pieces in solved.doubtful.values()}) == len(solved.doubtful)
-        moves = solved.moves or (solved.doubtful if is_pair or are_rivals else {})
-        for process, pieces in () if is_pair else moves.items():
-            piece = max(pieces, key=lambda piece: abs(piece.by_ns))
-            is_ahead = piece.by_ns < 0
-            if any(pair[not is_ahead] == process for pair in wrong):
-                found.suspects.append(_as_moved(_suspect(process, is_ahead, offsets), piece))
-        found.suspects.sort(key=lambda suspect: (-suspect.explained, -suspect.at_least_us, suspect.process))
-        found.is_either = not solved.moves and len(found.suspects) == 2
-        is_evident = moves or not (solved.doubtful or found.largest.only_responses)  # one late answer proves nothing
-        if not found.suspects and is_evident and 2 * found.largest.explained > found.between:
-            found.suspects, found.is_either = sorted(sides, key=lambda suspect: suspect.ahead), True
-        is_mixed = any(0 < edges.responses < edges.edges for edges in wrong.values())  # other messages were in time
-        found.is_late = is_mixed and not (solved.moves or solved.doubtful)
+        _name_suspects(found, offsets, wrong, evidence)
     return found
+
+
+def _name_suspects(
+    found: Diagnosis, offsets: dict[Pair, Differences], wrong: dict[Pair, Differences], evidence: Evidence
+) -> None:
+    """Say whose clock explains the inversions between the ``wrong`` pairs.
+
+    If ``solve`` does not decide, but one pair has most inversions, both of its processes are named. ``deskew`` moves neither.
+    """
+    worst = min(wrong, key=lambda pair: (wrong[pair].smallest_us, pair))
+    sides = [_suspect(worst.effect, False, offsets), _suspect(worst.cause, True, offsets)]
+    largest = found.largest = max(sides, key=lambda suspect: suspect.explained)
+    solved = solve(evidence)
+    is_pair = _count_clocks(offsets, evidence) <= 2
+    moves = solved.moves or (solved.doubtful if is_pair or _are_rivals(solved.doubtful) else {})
+    if not is_pair:
+        found.suspects = _moved_suspects(moves, offsets, wrong)
+    found.is_either = not solved.moves and len(found.suspects) == 2
+    is_evident = moves or not (solved.doubtful or largest.only_responses)  # one late answer proves nothing
+    if not found.suspects and is_evident and 2 * largest.explained > found.between:
+        found.suspects, found.is_either = sides, True
+    is_mixed = any(0 < edges.responses < edges.edges for edges in wrong.values())  # other messages were in time
+    found.is_late = is_mixed and not (solved.moves or solved.doubtful)
+
+
+def _count_clocks(pairs: Iterable[Pair], evidence: Evidence) -> int:
+    """The number of clocks whose processes exchange messages."""
+    clock_of = clocks_of(evidence)
+    return len({clock_of.get(process, process) for pair in pairs if pair.cause != pair.effect for process in pair})
+
+
+def _are_rivals(doubtful: dict[str, list[Segment]]) -> bool:
+    """Whether one of these is wrong. Two clocks that differ in the same direction may both be right, and all others wrong."""
+    return len({segments[0].by_ns < 0 for segments in doubtful.values()}) == len(doubtful)
+
+
+def _moved_suspects(
+    moves: dict[str, list[Segment]], offsets: dict[Pair, Differences], wrong: dict[Pair, Differences]
+) -> list[Suspect]:
+    """The processes whose correction would explain an inversion, those that explain most first."""
+    suspects = []
+    for process, segments in moves.items():
+        segment = max(segments, key=lambda segment: abs(segment.by_ns))
+        is_ahead = segment.by_ns < 0
+        if any(pair.end(ahead=is_ahead) == process for pair in wrong):
+            suspects.append(_as_moved(_suspect(process, is_ahead, offsets), segment))
+    return sorted(suspects, key=lambda suspect: (-suspect.explained, -suspect.at_least_us, suspect.process))
 
 
 def _suspect(process: str, ahead: bool, offsets: dict[Pair, Differences]) -> Suspect:
     """A process as the inversions on one side of it show it."""
-    pairs = [pair for pair, edges in offsets.items() if pair[0] != pair[1] and pair[not ahead] == process]
+    pairs = [pair for pair, edges in offsets.items() if pair.cause != pair.effect and pair.end(ahead=ahead) == process]
     worst = min(pairs, key=lambda pair: (offsets[pair].smallest_us, pair))
-    back = offsets.get(worst[::-1])
+    back = offsets.get(Pair(worst.effect, worst.cause))
     explained = sum(offsets[pair].inverted for pair in pairs)
     return Suspect(
         process=process,
         ahead=ahead,
         explained=explained,
-        partner=worst[ahead],
+        partner=worst.end(ahead=not ahead),
         at_least_us=-offsets[worst].smallest_us,
         at_most_us=None if back is None else back.smallest_us,
         only_responses=explained == sum(offsets[pair].responses for pair in pairs),
     )
 
 
-def _as_moved(suspect: Suspect, piece: Piece) -> Suspect:
+def _as_moved(suspect: Suspect, segment: Segment) -> Suspect:
     """The suspect with the bounds that all evidence together leaves, if its own contradict each other."""
     if suspect.at_most_us is None or suspect.at_most_us >= suspect.at_least_us:
         return suspect
-    least_ns, most_ns = sorted((abs(piece.at_least_ns), abs(piece.at_most_ns)))
+    least_ns, most_ns = sorted((abs(segment.at_least_ns), abs(segment.at_most_ns)))
     if least_ns >= FOREVER:  # it is wrong at some times only
         return suspect
     at_most_us = None if most_ns >= FOREVER else -(-most_ns // 1000)

@@ -37,15 +37,7 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
     """
     clients = [span for span in spans if span.kind == "CLIENT"]
     called = _called(spans, {span.key for span in clients})
-    requests = _Requests(spans)
-    outer = {(*span.key, span.service) for span in clients}
-    placed = []
-    for span in clients:
-        request = requests.of(span)
-        if request[1] == span.id or request not in outer or request in requests.parents:
-            placed.append((span, request))
-        elif span.key in called:  # a part of that call, which this request answers, too
-            called.setdefault(request[:2], called[span.key])
+    placed = _outermost(clients, _Requests(spans), called)
     found: dict[_Place, list[Call]] = defaultdict(list)
     for span, request in placed:
         if span.start_us is None or span.end_us is None or span.end_us < span.start_us:
@@ -57,6 +49,21 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
     for calls in found.values():
         calls.sort(key=lambda call: call.start_us)
     return [calls for calls in found.values() if calls]
+
+
+def _outermost(
+    clients: Sequence[Span], requests: _Requests, called: dict[SpanKey, _Place]
+) -> list[tuple[Span, _Place]]:
+    """The calls that are no part of another one, each with its request. What answers a part answers the whole call, too."""
+    outer = {(*span.key, span.service) for span in clients}
+    placed = []
+    for span in clients:
+        request = requests.of(span)
+        if request[1] == span.id or request not in outer or request in requests.parents:
+            placed.append((span, request))
+        elif span.key in called:
+            called.setdefault(request[:2], called[span.key])
+    return placed
 
 
 def _called(spans: Sequence[Span], clients: set[SpanKey]) -> dict[SpanKey, _Place]:

@@ -8,7 +8,7 @@ behind every entry that has grown since. Wall times and timestamps play no part.
 from __future__ import annotations
 
 from collections import Counter, defaultdict
-from collections.abc import Sequence
+from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
 from flocktime.replay.formats._packed_clocks import PackedClocks
@@ -87,18 +87,24 @@ def _wall_times(
             by_host[entry.host].append(us)
             units[entry.host] = min(time.unit_us, units.get(entry.host, time.unit_us))
     recording.resolutions_us = {host: max(units[host], resolution_us(own)) for host, own in by_host.items()}
-    if by_host and (without := written.count(None)):
-        recording.notes.append(f"{without} event(s) without a wall time, so no wall clock is judged by them")
-    for missing in ("year", "date"):
-        if by_host and all(time is None or time.problem or time.missing == missing for time in written):
-            recording.notes.append(f"the times have no {missing}, so they are shown in the year 2000")
-    known = [us for us in times if us is not None]
-    is_ambiguous = all(time is None or time.readings[1:] for time in written)
-    if is_ambiguous and known and max(known) - min(known) > 86_400_000_000:
-        order = next(order for time in written if time for order, us in time.readings if us == time.us)
-        recording.notes.append(f"the order of day, month and year is not evident: read with the {order}")
+    if by_host:
+        recording.notes += _notes_on_times(written, [us for us in times if us is not None])
     recording.notes += impossible.notes()
     return times
+
+
+def _notes_on_times(written: Sequence[WrittenTime | None], known_us: Sequence[int]) -> Iterator[str]:
+    """What was missing in the times of a log, and what was assumed instead."""
+    times = [time for time in written if time is not None]
+    if without := len(written) - len(times):
+        yield f"{without} event(s) without a wall time, so no wall clock is judged by them"
+    for missing in ("year", "date"):
+        if all(time.problem or time.missing == missing for time in times):
+            yield f"the times have no {missing}, so they are shown in the year 2000"
+    is_ambiguous = all(time.readings[1:] for time in times)
+    if is_ambiguous and max(known_us) - min(known_us) > 86_400_000_000:
+        order = next(order for time in times for order, us in time.readings if us == time.us)
+        yield f"the order of day, month and year is not evident: read with the {order}"
 
 
 def _usual_times(entries: Sequence[Entry]) -> list[WrittenTime | None]:

@@ -152,8 +152,8 @@ def in_one_order(times: Sequence[WrittenTime | None]) -> list[WrittenTime | None
     if 2 * len(days) <= len(undated) or len({*days}) > 1 + len(undated) // 4:
         times = [replace(time, readings=()) if time and time.missing == "date" else time for time in times]
     by_order: dict[str, list[int]] = defaultdict(list)
-    for time in times:
-        for order, us in time.readings if time else ():
+    for time in filter(None, times):
+        for order, us in time.readings:
             by_order[order].append(us)
     best = min(
         by_order, key=lambda order: (-len(by_order[order]), max(by_order[order]) - min(by_order[order])), default=""

@@ -92,8 +92,8 @@ def places(document: Any, line: int = 1) -> list[Place]:
             if not has_start(value):
                 known = len(found)
                 around = value if "resource" in value or "processes" in value else around
-                for name, each in value.items() if depth < _MAX_DEPTH else ():
-                    if isinstance(each, list | dict) and name not in WITHOUT_SPANS:
+                for name, each in value.items():
+                    if depth < _MAX_DEPTH and isinstance(each, list | dict) and name not in WITHOUT_SPANS:
                         search(each, line, around, depth + 1, name == "spans")
                 is_expected = is_expected and len(found) == known and not value.keys() & _HOLDERS
             else:

@@ -151,21 +151,34 @@ def move(span: Fields, by_us: int, *, had_end: bool = True) -> None:
     if type(number := _number(found)) is int:  # a clock that shows whole milliseconds is moved by whole ones
         by_us -= by_us % max(1, _unit_ns(number, _START[name]) // 1000)
     before_ns = _moved_ns(span, SpanReader().tags(span))
-    by_ns = by_us * 1000 - before_ns
-    for name, unit_ns in () if had_end else (_END | _DURATION).items():
-        if name in span:
-            span[name] = _later(span[name], unit_ns, before_ns)
-    for value, names in ((span, _MOMENTS), *((event, _EVENT_TIME) for event in _events(span))):
-        for name, unit_ns in names.items():
-            if isinstance(found := value.get(name), list):
-                value[name] = [_later(each, unit_ns, by_ns) for each in found]
-            elif found:
-                value[name] = _later(found, unit_ns, by_ns)
+    if not had_end:
+        for name, unit_ns in (_END | _DURATION).items():
+            if name in span:
+                span[name] = _later(span[name], unit_ns, before_ns)
+    _move_times(span, _MOMENTS, by_us * 1000 - before_ns)
+    for event in _events(span):
+        _move_times(event, _EVENT_TIME, by_us * 1000 - before_ns)
     if "spanID" in span or "operationName" in span:
-        warnings = [each for each in _listed(span.get("warnings")) if not _MOVED.search(str(each))]
-        length = f"{by_us / 1000:.3f}".rstrip("0").rstrip(".")
-        span["warnings"] = [*warnings, f"This span's timestamps were adjusted by {length}ms"]
-        return
+        _mark_as_jaeger(span, by_us)
+    else:
+        _mark_in_attributes(span, by_us)
+
+
+def _move_times(value: Fields, names: Mapping[str, int], by_ns: int) -> None:
+    for name, unit_ns in names.items():
+        if isinstance(found := value.get(name), list):
+            value[name] = [_later(each, unit_ns, by_ns) for each in found]
+        elif found:
+            value[name] = _later(found, unit_ns, by_ns)
+
+
+def _mark_as_jaeger(span: Fields, by_us: int) -> None:
+    warnings = [each for each in _listed(span.get("warnings")) if not _MOVED.search(str(each))]
+    length = f"{by_us / 1000:.3f}".rstrip("0").rstrip(".")
+    span["warnings"] = [*warnings, f"This span's timestamps were adjusted by {length}ms"]
+
+
+def _mark_in_attributes(span: Fields, by_us: int) -> None:
     is_zipkin = "id" in span
     name = "tags" if is_zipkin else next((each for each in _OWN_TAGS if each in span), "attributes")
     key, amount = ("flocktime.moved_by_us", by_us) if is_zipkin else ("flocktime.moved_by_ns", by_us * 1000)
@@ -240,7 +253,7 @@ class SpanReader:
         """
         self._line = line
         ids = self._object(value, _CONTEXT) or value  # as consoles show them
-        trace, own_id = read_id(ids, _TRACE, 32), identity(ids, _ID, 16)
+        trace, own_id = read_id(ids, _TRACE, 32), read_id(ids, _ID, 16)
         if not trace or not own_id:
             raise LogError(f"the span has no {'id' if trace else 'traceId'}", line)
         events = _events(value)
@@ -254,16 +267,8 @@ class SpanReader:
         end_us = (
             None if start_us is None else self._moment(value, _END, moved_ns) or self._end(value, start_us, moved_ns)
         )
-        is_row = "Resource" in value or any(name in value for name in _SERVICE)  # of a table
-        own = value if is_row else self._object(value, _PROCESS) or process
-        service, address = self._process(own) if own else (self._text(value, ("processID",)), "")
-        if service and not own:  # without the object that names them, numbers of processes are those of one trace
-            address = f"{service}.{trace[-8:]}"
+        service, address = self._process_of(value, process, trace)
         kind = self._kind(value, tags)
-        status = _first(value, _STATUS)[1]
-        code = _first(status if isinstance(status, dict) else value, _STATUS_CODE)[1]
-        failed = str(code).upper().removeprefix("STATUS_CODE_") in ("2", "ERROR")
-        failed = failed or tags.get("error") not in (None, False, "false")
         return Span(
             line=line,
             trace=trace,
@@ -274,8 +279,7 @@ class SpanReader:
             start_us=start_us,
             end_us=end_us,
             annotations=tuple(self._annotations(events, moved_ns)),
-            # An HTTP status is an answer. Any other error may be a timeout or a lost connection.
-            answered=not failed or any(_HTTP_STATUS.fullmatch(str(tags.get(name))) for name in _ANSWERS),
+            answered=_was_answered(value, tags),
             service=service,
             address=address,
             called=self._called(value, tags) if kind == "CLIENT" else "",
@@ -283,6 +287,15 @@ class SpanReader:
             moved_us=moved_ns // 1000,
             by_jaeger=moved_ns != 0 and _MARKS.keys().isdisjoint(tags),
         )
+
+    def _process_of(self, value: Fields, process: Fields, trace: str) -> tuple[str, str]:
+        """The service and the address of a span."""
+        is_row = "Resource" in value or any(name in value for name in _SERVICE)  # of a table
+        if own := value if is_row else self._object(value, _PROCESS) or process:
+            return self._process(own)
+        # Without the object that names them, numbers of processes are those of one trace.
+        service = self._text(value, ("processID",))
+        return service, f"{service}.{trace[-8:]}" if service else ""
 
     def _process(self, value: Fields) -> tuple[str, str]:
         """The service and the address that an object names."""
@@ -346,7 +359,7 @@ class SpanReader:
                     if each.get("refType", "CHILD_OF") == kind and _first(each, _TRACE)[1] in (None, trace):
                         return read_id(each, _ID, 16)
             context = self._object(value, _PARENT_CONTEXT)
-            return read_id(context, _ID, 16) if context else identity(value, _PARENT, 16)
+            return read_id(context, _ID, 16) if context else read_id(value, _PARENT, 16)
         except LogError as error:
             self._ignore(error.reason)
             return ""
@@ -375,7 +388,9 @@ class SpanReader:
     def tags(self, value: Fields) -> Fields:
         """The attributes of a span, an event or a process: a list of pairs, or an object."""
         found: Fields = {}
-        for name in _TAGS if not _LISTS_OF_TAGS.isdisjoint(value) else ():
+        if _LISTS_OF_TAGS.isdisjoint(value):
+            return found
+        for name in _TAGS:
             tags = value.get(name)
             if isinstance(tags, list):
                 pairs = [(_first(tag, _KEY)[1], tag) for tag in tags if isinstance(tag, dict)]
@@ -406,6 +421,15 @@ class SpanReader:
         self.odd.add(reason, self._line, self._file)
 
 
+def _was_answered(value: Fields, tags: Fields) -> bool:
+    """Whether a client got an answer. An HTTP status is one. Any other error may be a timeout or a lost connection."""
+    status = _first(value, _STATUS)[1]
+    code = _first(status if isinstance(status, dict) else value, _STATUS_CODE)[1]
+    failed = str(code).upper().removeprefix("STATUS_CODE_") in ("2", "ERROR")
+    failed = failed or tags.get("error") not in (None, False, "false")
+    return not failed or any(_HTTP_STATUS.fullmatch(str(tags.get(name))) for name in _ANSWERS)
+
+
 def span(value: Fields, line: int) -> Span:
     """The span that an object describes by itself. Errors are those of ``SpanReader.span``."""
     return SpanReader().span(value, line, {})
@@ -430,8 +454,9 @@ def restore_ends(spans: Sequence[Span]) -> None:
         elif parent and parent.start_us is not None and parent.end_us is not None:
             middle_us = parent.start_us + parent.end_us - start_us - end_us - 2 * span.moved_us
             votes += (abs(middle_us - span.moved_us) <= 2) - (abs(middle_us) <= 2)
-    for span, _, end_us in moved if votes > 0 else ():
-        span.end_us = end_us + span.moved_us
+    if votes > 0:
+        for span, _, end_us in moved:
+            span.end_us = end_us + span.moved_us
 
 
 def _first(value: Fields, names: Iterable[str]) -> tuple[str, Any]:

@@ -1,0 +1,224 @@
+"""Place clocks relative to each other, by the calls between them.
+
+If one clock were right, how wrong would all others be? ``Clocks`` answers this for one clock after the other: it places its
+partners by their calls with it, then theirs by their calls with all that are placed. Most clocks are right in reality, so the
+answer with the fewest corrections is the true one. If there are several, it is the one in which calls take no time.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from heapq import heappop, heappush
+from itertools import groupby
+from math import inf
+from operator import itemgetter
+from typing import Final, TypeAlias
+
+from flocktime.replay._skew import fits
+from flocktime.replay._skew.evidence import Evidence, Sampled, sampled
+from flocktime.replay._skew.fits import MIN_CALLS, Call, Segment
+
+#: So many calls from one clock to another are enough, or so many from all of its partners together.
+CALLS_PER_PAIR: Final = 256
+CALLS_PER_CLOCK: Final = 1024
+#: So many clocks are taken as right, one after the other, to find out which of them are.
+MAX_PLACEMENTS: Final = 8
+
+#: The corrections of clocks by their names; none for those that are right.
+Placed: TypeAlias = dict[str, list[Segment]]
+
+
+def corrected(placed: Placed) -> Placed:
+    """Without the clocks that are right."""
+    return {clock: segments for clock, segments in placed.items() if segments}
+
+
+def _count_corrections(placed: Placed) -> int:
+    return sum(map(len, placed.values()))
+
+
+def _moved_by(segments: list[Segment], time_ns: int) -> int | None:
+    """The correction of a clock at a recorded time; ``None`` if the clock has shown it twice."""
+    if len(segments) < 2:
+        return segments[0].at(time_ns) if segments else 0
+    nearest, second = sorted(segments, key=lambda segment: segment.distance_ns(time_ns))[:2]
+    return nearest.at(time_ns) if second.distance_ns(time_ns) else None
+
+
+class Clocks:
+    """The clocks of a recording, each by the name of a process that reads it, and the calls between them."""
+
+    def __init__(self, evidence: Evidence, clock_of: dict[str, str]) -> None:
+        self.calls: dict[tuple[str, str], list[Sampled]] = defaultdict(list)
+        self.partners: dict[str, set[str]] = {clock: set() for clock in clock_of.values()}
+        self.answered: dict[str, set[str]] = defaultdict(set)  # partners with calls that were answered
+        self.unit: dict[str, int] = defaultdict(int)  # minus one
+        self.roots: dict[str, int] = defaultdict(int)
+        for process, counters in evidence.processes.items():
+            clock = clock_of[process]
+            self.unit[clock] = max(self.unit[clock], counters.early_ns)
+            self.roots[clock] += counters.roots
+        between = [(clock_of[a], clock_of[b], sampled(edges)) for (a, b), edges in evidence.edges.items()]
+        between = [(a, b, sample) for a, b, sample in between if a != b]
+        for a, b, sample in between:
+            self.partners[a].add(b)
+            self.partners[b].add(a)
+            if any(call[2] is not None for call in sample):
+                self.answered[a].add(b)
+                self.answered[b].add(a)
+        for a, b, sample in between:
+            partners = min(len(self.partners[a]), len(self.partners[b]))
+            enough = max(MIN_CALLS, min(CALLS_PER_PAIR, CALLS_PER_CLOCK // partners))
+            last = sorted(sample.values())[:enough][-1]  # a hash: those below it are a fair choice
+            self.calls[a, b] += [call for call, hashed in sample.items() if hashed <= last]
+
+    def seen(self, clock: str, known: Placed) -> tuple[list[Call], list[Call]]:
+        """The calls from known clocks, and those to them, by the right time."""
+        incoming: list[Call] = []
+        outgoing: list[Call] = []
+        near = self.partners[clock] & known.keys()
+        right = {partner for partner in near if not known[partner]}  # these are better witnesses than corrected ones
+        for partner in right if self.answered[clock] & right else near:
+            segments = known[partner]
+            doubt = max(map(fits.uncertainty, segments), default=0)
+            for one, other, sign, found in ((partner, clock, 1, incoming), (clock, partner, -1, outgoing)):
+                late, early = self.unit[other] + doubt, 2 * self.unit[one] + doubt
+                for cause_ns, request, response in self.calls.get((one, other), ()):
+                    at = cause_ns if one == partner else cause_ns + request
+                    moved = _moved_by(segments, at) if segments else 0
+                    if moved is not None:
+                        sooner = None if response is None else response + sign * moved + early
+                        found.append((at + moved, request - sign * moved + late, sooner))
+        incoming.sort(key=itemgetter(0))
+        outgoing.sort(key=itemgetter(0))
+        return incoming, outgoing
+
+    def placed(self, right: str, most: float = inf) -> Placed:
+        """The corrections of all clocks that can be compared with one that is right; nothing if there are too many."""
+        known: Placed = {}
+        near = [(0, 0, right)]
+        count = 0
+        while near:
+            *_, clock = heappop(near)
+            if clock not in known:
+                known[clock] = fits.fitted(*self.seen(clock, known))
+                count += bool(known[clock])
+                if count > most:
+                    return {}
+                for partner in self.partners[clock] - known.keys():
+                    answered, partners = (len(each[partner] & known.keys()) for each in (self.answered, self.partners))
+                    heappush(near, (-answered, -partners, partner))
+        for clock in [
+            clock for clock, segments in known.items() if segments
+        ]:  # once more, now that all others are known
+            known[clock] = fits.fitted(*self.seen(clock, known))
+        return known
+
+    def centred(self, placed: Placed) -> Placed:
+        """The same with the most probable offsets: the doubt about a partner widens a range, but must not shift its middle."""
+        exact = {
+            clock: [segment._replace(at_least_ns=0, at_most_ns=0) for segment in segments]
+            for clock, segments in placed.items()
+        }
+        found = placed.copy()
+        for clock, segments in placed.items():
+            best = fits.fitted(*self.seen(clock, exact)) if len(segments) == 1 and not segments[0].slope else []
+            if len(best) == 1 and not best[0].slope:
+                found[clock] = [segments[0]._replace(by_ns=best[0].by_ns)]
+        return found
+
+    def waits(self, known: Placed) -> float:
+        """How long all requests and answers took if the corrections are right."""
+        total = 0.0
+        for clock, segments in known.items():
+            for partner in self.partners[clock] & known.keys():  # one by one, so that all calls count
+                for at, request, response in self.seen(clock, {partner: known[partner]})[0]:
+                    if response is not None:
+                        by_ns = fits.correction(segments, at)
+                        total += abs(request + by_ns) + abs(response - by_ns)
+        return total
+
+    def is_blamed(self, clock: str, placed: Placed) -> bool:
+        """Whether most partners say that a clock is wrong while it shows the times that are corrected.
+
+        If one alone says so, that one may be wrong. If nothing names the replicas of a partner, it may be several clocks.
+        """
+        partners = self.partners[clock] & placed.keys()
+        calls = [fits.allowed(*self.seen(clock, {partner: placed[partner]}), shown=True) for partner in partners]
+        return all(fits.is_blamed(segment, calls) for segment in placed[clock])
+
+    def solutions(self, clocks: set[str]) -> list[Placed]:
+        """The placements with the fewest corrections, of the most evident of these clocks and all that it can reach."""
+        placements = sorted(self._placements(clocks), key=_count_corrections)
+        equal = [[*group] for _, group in groupby(placements, _count_corrections)]
+        likely = ([each for each in group if all(self.is_blamed(clock, each) for clock in each)] for group in equal)
+        found = next(filter(None, likely), equal[0])
+        if len(found) > 1:
+            found = self._with_fastest_calls(found)
+        return self._with_right_roots(found) if len(found[0]) == 2 else found
+
+    def _placements(self, clocks: set[str]) -> list[Placed]:
+        """Take the most evident clock as right, and then those that this would correct."""
+
+        def weight(clock: str) -> tuple[int, int, str]:
+            return len(self.answered[clock]), self.roots[clock], clock
+
+        found = [self.placed(max(clocks, key=weight))]
+        left = set(corrected(found[0]))
+        most = 2 * len(left) + 1
+        for _ in range(MAX_PLACEMENTS):
+            if not left:
+                break
+            right = max(left, key=weight)
+            placed = self.placed(right, most)
+            left -= {right, *(placed.keys() - corrected(placed).keys())}
+            if placed:
+                found.append(placed)
+        return found
+
+    def _with_fastest_calls(self, placements: list[Placed]) -> list[Placed]:
+        """Of placements with equally many corrections, those in which calls take little time."""
+        best, *_ = ordered = sorted(placements, key=self.waits)
+        if all(fits.is_probable(segments, *self.seen(clock, best)) for clock, segments in corrected(best).items()):
+            return [placed for placed in ordered if self.waits(placed) <= 2 * self.waits(best)]
+        return ordered
+
+    def _with_right_roots(self, placements: list[Placed]) -> list[Placed]:
+        """Of two clocks, that which starts more traces counts as right."""
+        ordered = sorted(placements, key=lambda placed: sum(self.roots[clock] for clock in corrected(placed)))
+        return ordered[:1] if len({*map(self.roots.get, ordered[0])}) == 2 else ordered
+
+    def may_be_right(self, same: Placed, placed: Placed) -> bool:
+        """Whether clocks that are wrong by the same time may be the right ones, since they are many.
+
+        A virtual machine that has slept can hold most services. So a few clocks that agree with each other are not outvoted if
+        they start most traces.
+        """
+        right = [clock for clock, segments in placed.items() if not segments]
+        starts_most = sum(self.roots[clock] for clock in same) > sum(self.roots[clock] for clock in right)
+        return len(same) * (4 if starts_most and len(same) > 1 else 2) > len(right)
+
+    def assumption(self, placed: Placed) -> Iterator[str]:
+        """What to say if one of two clocks was corrected: nothing proves that the other one is right."""
+        wrong = [clock for clock, segments in placed.items() if segments]
+        if len(placed) == 2 and wrong:
+            (right,) = placed.keys() - wrong
+            why = ", which starts more traces" if self.roots[right] > self.roots[wrong[0]] else ""
+            yield f"this assumes that {right} is right{why}: otherwise use --reference {wrong[0]}"
+
+
+def clocks_of(evidence: Evidence) -> dict[str, str]:
+    """The clock of each process, by the name of the first one that reads it.
+
+    If two processes of a host contradict each other, the name of the host is wrong, and each has a clock of its own.
+    """
+    names = {process: "" for pair in evidence.edges for process in pair}
+    names |= {process: counters.clock for process, counters in evidence.processes.items()}
+    for (a, b), edges in evidence.edges.items():
+        if names[a] and names[a] == names[b]:
+            both = {process: evidence.processes[process] for process in (a, b)}
+            if fits.fitted(*Clocks(Evidence(both, {(a, b): edges}), {a: a, b: b}).seen(b, {a: []})):
+                names.update({process: "" for process, name in names.items() if name == names[a]})
+    first: dict[str, str] = {}
+    return {process: first.setdefault(name, process) if name else process for process, name in names.items()}
