@@ -129,7 +129,8 @@ def test_failures_are_not_results(
         "sim": ["--list"],
         "node": ["--listen", "127.0.0.1:0"],
     }
-    assert command.main([name, *needed.get(name, [])]) == command.FAILED
+    is_about_a_file = name == "replay" and isinstance(error, OSError)  # its 3 means that nothing was compared
+    assert command.main([name, *needed.get(name, [])]) == (2 if is_about_a_file else command.FAILED)
     assert said in capsys.readouterr().err
 
 

@@ -14,10 +14,10 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from flocktime import Clock, Timestamp
-from flocktime.cli import trace_options
 from flocktime.cli.main import main
 from flocktime.cli.replay import command
 from flocktime.replay import replay
+from flocktime.replay._reading import LONG
 from tests.replay.test_trace_formats import START, TRACE, otlp
 from tests.support import environment
 
@@ -231,7 +231,7 @@ def test_too_many_processes_in_a_long_file(tmp_path: Path, capsys: pytest.Captur
     path = tmp_path / "many.jsonl"
     calls = [(f"service {at}", f"{at:016x}", "", "SERVER", "GET", START, 5, None) for at in range(1, 4098)]
     path.write_text("".join(json.dumps(otlp([call])) + "\n" for call in calls))
-    assert path.stat().st_size >= trace_options._LONG
+    assert path.stat().st_size >= LONG
     assert run(path) == 2
     assert capsys.readouterr().err == "flocktime replay: more than 4096 processes\n"
     halves = [tmp_path / "first.jsonl", tmp_path / "second.jsonl"]

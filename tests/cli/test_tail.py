@@ -12,8 +12,9 @@ from benches.python.slow_calls import names_the_costliest
 
 from flocktime.cli.main import _parser
 from flocktime.cli.tail.report import as_json
-from flocktime.replay._tail.calls import calls_by_request
-from flocktime.replay._tail.cost import costs, expected_slowest
+from flocktime.replay._tail.calls import ServiceNames, calls_by_request
+from flocktime.replay._tail.cost import expected_slowest
+from flocktime.replay._tail.slow_calls import evaluated
 from flocktime.replay.formats import read_spans
 from tests.replay.test_traces import path_of
 from tests.support import count_steps
@@ -315,7 +316,7 @@ def test_the_time_grows_with_the_size(name: str, tmp_path: Path) -> None:
         path.write_text(json.dumps(list(HOSTILE[name](size))))
         spans, _, errors = read_spans([path])
         assert not errors
-        return count_steps(lambda: as_json(costs(calls_by_request(spans)), (), (), 0))
+        return count_steps(lambda: as_json(evaluated(calls_by_request(spans), ServiceNames(), [], []), 0))
 
     assert steps(800) < 24 * steps(100)
 

@@ -13,13 +13,13 @@ import pytest
 
 from flocktime import BACKEND
 from flocktime._backend import write_moved
-from flocktime.cli import trace_options
 from flocktime.cli.main import _parser
 from flocktime.cli.replay import command as replay_command
 from flocktime.cli.tail import command as tail
-from flocktime.replay import Limits, Recording, ReplayResult, read_log, read_logs, replay
+from flocktime.replay import Limits, Recording, ReplayResult, _reading, read_log, read_logs, replay
+from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.offsets import Offsets, Segment
-from flocktime.replay._summary import Summary, settle, summarise
+from flocktime.replay._summary import Summary, summarise, summary_of
 from flocktime.replay._tail.calls import calls_by_request, calls_in_lines
 from flocktime.replay._tail.cost import Costs, costs
 from flocktime.replay.formats import _otlp_lines as lines
@@ -36,6 +36,7 @@ if TYPE_CHECKING:
 pytestmark = pytest.mark.skipif(BACKEND == "pure", reason="needs the compiled core")
 
 START_NS = 1_780_000_000_000_000_000
+MESSAGING = [("messaging.operation.type", "receive"), ("messaging.operation", "process"), ("messaging.system", "kafka")]
 
 
 def attribute(key: str, value: object) -> dict[str, Any]:
@@ -49,6 +50,7 @@ def requests(draw: random.Random, *, odd: bool) -> list[dict[str, Any]]:
     clocks = {service: draw.choice([0, 0, 40_000_000, -3_000_000_000]) for service in services}
     unit = {service: draw.choice([1, 1, 1_000_000, 1_000_000_000]) for service in services}
     found = []
+    earlier: list[dict[str, str]] = []
     for _ in range(draw.randrange(1, 30)):
         trace = f"{draw.getrandbits(128):032x}"
         ids = [f"{draw.getrandbits(64) | 1:016x}" for _ in range(draw.randrange(1, 12))]
@@ -56,12 +58,13 @@ def requests(draw: random.Random, *, odd: bool) -> list[dict[str, Any]]:
         for position, span_id in enumerate(ids):
             service = draw.choice(services)
             start = START_NS + draw.randrange(10**10) + clocks[service]
-            end = start + draw.randrange(-(10**6), 10**9)
+            end = start + draw.choice([0, *[draw.randrange(-(10**6), 10**9)] * 9])
+            earlier.append({"traceId": trace, "spanId": span_id})
             span: dict[str, Any] = {
                 "traceId": trace,
                 "spanId": draw.choice(ids) if odd and draw.random() < 0.1 else span_id,
                 "parentSpanId": draw.choice(["", f"{draw.getrandbits(64):016x}", *ids[: None if odd else position]]),
-                "name": draw.choice(["GET /", "é\n", "", "mail receive"]),
+                "name": draw.choice(["GET /", "é\n", "", "mail receive", "poll mail"]),
                 "kind": draw.randrange(6),
                 "startTimeUnixNano": str(start // unit[service] * unit[service]),
                 "endTimeUnixNano": str(end // unit[service] * unit[service]),
@@ -71,10 +74,11 @@ def requests(draw: random.Random, *, odd: bool) -> list[dict[str, Any]]:
                             [("http.response.status_code", 500), ("error", True), ("url.full", "http://mail:80/a?b")]
                         )
                     ),
-                    attribute("other", draw.random() < 0.5),
+                    attribute(*draw.choice([*MESSAGING, *[("other", True)] * 5])),
                 ],
                 "status": draw.choice([{}, {"code": 2, "message": "late"}, {"code": 1}]),
                 "events": [{"timeUnixNano": str(start + 5), "name": "x"}] * draw.randrange(3),
+                "links": draw.choices(earlier, k=draw.randrange(3)),
             }
             if odd and draw.random() < 0.1:
                 name, value = draw.choice(
@@ -267,12 +271,12 @@ def test_commands_read_lines_without_limits(
         return capsys.readouterr().out
 
     usual = [printed(replay_command), printed(tail), json.loads(printed(replay_command, "--json"))]
-    monkeypatch.setattr(trace_options, "_LONG", 0)
+    monkeypatch.setattr(_reading, "LONG", 0)
     skipped = "not computed for long files, unless you give --output or --json"
     assert printed(replay_command) == re.sub(r"(?<=  by timestamp   ).*", skipped, usual[0])
     assert printed(tail) == usual[1]
     assert json.loads(printed(replay_command, "--json")) == usual[2]
-    monkeypatch.setattr(replay_command, "limits", lambda _: Limits(max_events=3))
+    monkeypatch.setattr(replay_command, "Limits", lambda: Limits(max_events=3))
     ((found,), (expected,)) = (each["files"] for each in (json.loads(printed(replay_command, "--json")), usual[2]))
     assert found == expected | {"by_timestamp": None, "before": found["before"], "after": None}
     for command in (replay_command, tail):
@@ -295,7 +299,7 @@ class Writer(lines.Lines):
         write_moved(self, {n: self.by_us(n, "", 0) if is_constant[n] else None for n in moves})
 
     def name(self, span: Any) -> Any:
-        return span.service, span.address
+        return span.origin
 
     def write(self, data: bytes) -> None:
         self.written.append(data)
@@ -327,7 +331,7 @@ def test_the_writer_moves_the_spans_of_wrong_clocks(tmp_path: Path) -> None:
         for old_line, new_line in zip(before, after, strict=True):
             moved = 0
             for old, new in zip(spans_of(old_line), spans_of(new_line), strict=True):
-                by_ns = offsets.by_ns(summary.names[old.service, old.address], old.trace, old.start_us * 1000)
+                by_ns = offsets.by_ns(summary.names[old.origin], old.trace, old.start_us * 1000)
                 moved += by_ns != 0
                 assert new.moved_us == round(by_ns / 1000)
                 assert replace(new, moved_us=0) == old
@@ -337,19 +341,16 @@ def test_the_writer_moves_the_spans_of_wrong_clocks(tmp_path: Path) -> None:
         compared(path, found)  # also the number of moved spans
 
 
-def test_traces_near_a_change_decide(tmp_path: Path) -> None:
-    """They let ``Offsets.settle`` judge all their messages, as for a recording in memory."""
+def test_both_readers_keep_the_same_messages(tmp_path: Path) -> None:
+    """The check of a correction, and the choice of a segment near a step, see every message with its trace."""
     path = tmp_path / "spans.jsonl"
     for seed in range(20):
         write(path, requests(random.Random(seed), odd=False))
-        ((_, summary),) = summarise_all(path)
-        middle = START_NS + 5 * 10**9
-        pieces = [Segment(START_NS, middle, 40_000_000, 0, 0, 0), Segment(middle, middle + 10**10, 0, 0, 0, 0)]
-        found, expected = (Offsets(dict.fromkeys(summary.processes[::2], pieces)) for _ in range(2))
-        settle([path], summary.names, found)
-        spans = read_spans([path])[0]
-        record("", spans, lambda trace, *call, to=expected: to.settle(trace[-16:], *call))
-        assert found.traces == expected.traces
+        found, expected = Messages(), Messages()
+        summary_of([path], messages=found)
+        record("", read_spans([path])[0], expected.add)
+        assert found.by_pair.keys() == expected.by_pair.keys()
+        assert all(sorted(found.each(pair)) == sorted(expected.each(pair)) for pair in expected.by_pair)
 
 
 def summarise_all(path: Path) -> Any:

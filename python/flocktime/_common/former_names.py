@@ -40,7 +40,6 @@ MEMBERS = {
     "flocktime.replay.formats.otlp.read": "flocktime.replay.formats._former.read",
     "flocktime.replay.formats.traces.TraceReader": "flocktime.replay.formats._former.TraceReader",
     "flocktime.replay.lines.Summary": "flocktime.replay._summary.Summary",
-    "flocktime.replay.lines.settle": "flocktime.replay._summary.settle",
     "flocktime.replay.lines.summarise": "flocktime.replay._summary.summarise",
     "flocktime.replay.lines.summary_of": "flocktime.replay._summary.summary_of",
     "flocktime.replay.offsets.Piece": "flocktime.replay._skew.fits.Segment",

@@ -16,6 +16,8 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from rich.console import Console
 
+PLOT_TYPES = (".png", ".svg")
+
 
 class CommandError(Exception):
     """Ends a command: the message goes to standard error, and ``code`` is the exit code. 2: wrong usage or input."""
@@ -105,6 +107,14 @@ def check_writable(option: str, path: Path | None) -> None:
     """Refuse the file of an option that cannot be written, as far as that is known before the work begins."""
     if path is not None and (path.is_dir() or not path.absolute().parent.is_dir()):
         raise CommandError(f"{option} {path}: no file can be written there")
+
+
+def picture(text: str) -> Path:
+    """The type of an argument that names a chart to be written."""
+    path = Path(text)
+    if path.suffix.lower() not in PLOT_TYPES:
+        raise argparse.ArgumentTypeError(f"must end with {' or '.join(PLOT_TYPES)}, got {text!r}")
+    return path
 
 
 def whole(least: int, most: int) -> Callable[[str], int]:

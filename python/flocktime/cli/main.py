@@ -62,10 +62,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """
     _prepare_output()
     arguments = sys.argv[1:] if arguments is None else arguments
-    name = "flocktime"
+    name, code_of_os_error = "flocktime", FAILED
     try:
         options = _parse(arguments)
         name = f"flocktime {options.command}"
+        code_of_os_error = getattr(options, "code_of_os_error", FAILED)
         code = int(options.run(options))
         sys.stdout.flush()  # an error now is reported below, but not at the interpreter's exit
         return code
@@ -86,9 +87,11 @@ def main(arguments: Sequence[str] | None = None) -> int:
     except (CompiledBackendRequired, OSError) as error:
         print(f"{name}: {error}", file=sys.stderr)
         _discard_output()
+        code = code_of_os_error if isinstance(error, OSError) else FAILED
     except Exception:
         traceback.print_exc()
-    return FAILED
+        code = FAILED
+    return code
 
 
 def _module_of(command: str) -> Any:

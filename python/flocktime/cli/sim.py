@@ -11,7 +11,16 @@ from typing import TYPE_CHECKING, Any
 from flocktime import FlockError
 from flocktime._backend import require_compiled_backend
 from flocktime._common.former import add_keys
-from flocktime.cli.console import CommandError, check_writable, number, progress_bar, require, whole, wide_console
+from flocktime.cli.console import (
+    CommandError,
+    check_writable,
+    number,
+    picture,
+    progress_bar,
+    require,
+    whole,
+    wide_console,
+)
 from flocktime.simulation import CATALOGUE, Limit, Outcome, Run, Scenario, Verdict, custom_scenario, find_scenario
 from flocktime.simulation.limits import EVERYWHERE
 from flocktime.simulation.running import read_latencies, read_scenario
@@ -26,7 +35,6 @@ judged by true time. The same scenario and seed always give the same run. Exit c
 is missed, 2 for wrong input."""
 
 MAX_SEEDS = 1_000
-PLOT_TYPES = (".png", ".svg")
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -46,14 +54,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         help="folder with measured round trips: files PLACE.dat with lines min/avg/max/mdev:PLACE, milliseconds",
     )
     add("--json", action="store_true", help="print verdicts and runs as JSON")
-    add("--plot", type=_plot, metavar="FILE", help="draw skew and states over time, as .png or .svg")
-
-
-def _plot(text: str) -> Path:
-    path = Path(text)
-    if path.suffix.lower() not in PLOT_TYPES:
-        raise argparse.ArgumentTypeError(f"must end with {' or '.join(PLOT_TYPES)}, got {text!r}")
-    return path
+    add("--plot", type=picture, metavar="FILE", help="draw skew and states over time, as .png or .svg")
 
 
 def run(options: argparse.Namespace) -> int:

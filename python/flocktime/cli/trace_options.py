@@ -3,22 +3,26 @@
 from __future__ import annotations
 
 import argparse
+import gzip
 import os
+import shutil
+import sys
 from collections.abc import Callable, Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, nullcontext
 from pathlib import Path
+from tempfile import TemporaryDirectory
 from typing import Final
 
-from flocktime import BACKEND
 from flocktime.cli.console import progress_bar, whole, without_garbage_collection
 from flocktime.replay import Limits
-from flocktime.replay.formats.text import STDIN
+from flocktime.replay.formats.text import STDIN, Copy, OnRead, files_of, is_compressed
 
 #: Nothing was compared, so nothing is known: this must not look like an all-clear.
 NOTHING_COMPARED: Final = 3
 
-#: Bytes. Shorter files take less than a second in any way.
-_LONG: Final = 1 << 20
+#: A file cannot be read or written. The usual code of a failed command would mean that nothing was compared.
+FILE_FAILED: Final = 2
+
 MAX_EVENTS: Final = 999_999_999
 MAX_MIB: Final = 1024  # a replay needs many times the size of the file in memory
 
@@ -29,17 +33,71 @@ def input_file(text: str) -> Path:
 
 
 @contextmanager
+def inputs(options: argparse.Namespace) -> Iterator[OnRead]:
+    """``copied_pipes`` and ``reading_progress`` together."""
+    with copied_pipes(options), reading_progress(options) as on_read:
+        yield on_read
+
+
+@contextmanager
+def copied_pipes(options: argparse.Namespace) -> Iterator[None]:
+    """Replace the pipes among the files by copies, which can be read several times."""
+    with ExitStack() as stack:
+        for number, path in enumerate(options.files):
+            if (path == STDIN and not os.path.isfile(path)) or _is_pipe(path):  # noqa: PTH113
+                copy = Path(stack.enter_context(TemporaryDirectory(prefix="flocktime-")), "pipe")
+                _copy(path, copy, limits(options))
+                options.files[number] = Copy(copy, str(path))
+        yield
+
+
+def _is_pipe(path: Path) -> bool:
+    try:
+        return path.is_fifo()
+    except OSError:  # its reader says what is wrong
+        return False
+
+
+def _copy(pipe: Path, copy: Path, most: Limits | None) -> None:
+    """Copy a pipe. One that has a limit is copied only until it exceeds that, so that an endless one is refused soon."""
+    is_unlimited, size = False, 0
+    with nullcontext(sys.stdin.buffer) if pipe == STDIN else pipe.open("rb") as source, copy.open("wb") as target:
+        while (is_unlimited or size <= (most or Limits()).max_mib << 20) and (piece := source.read(1 << 20)):
+            is_unlimited = (
+                is_unlimited or (not size and is_compressed(piece)) or (most is None and b'"resourceSpans"' in piece)
+            )
+            size += target.write(piece)
+
+
+@contextmanager
+def complete_file(path: Path | None) -> Iterator[Callable[[bytes], object]]:
+    """Writes a file that appears when it is complete, or standard output, a pipe or a device."""
+    if path is None or (path.exists() and not path.is_file()):
+        with nullcontext(sys.stdout.buffer) if path is None else path.open("wb") as file:
+            yield file.write
+        return
+    path = path.resolve()  # a link remains one
+    part = path.with_name(f"{path.name}.{os.getpid()}.part")
+    try:
+        with gzip.open(part, "wb") if path.suffix == ".gz" else part.open("wb") as file:
+            yield file.write
+        if path.exists():
+            shutil.copymode(path, part)
+        part.replace(path)
+    finally:
+        part.unlink(missing_ok=True)
+
+
+@contextmanager
 def reading_progress(options: argparse.Namespace, then: str = "comparing") -> Iterator[Callable[[int], object]]:
     """Show the progress of long logs on a terminal. Yields a function that takes the number of bytes of each piece.
 
     ``then`` names what is done after that. Meanwhile nothing searches for garbage: millions of objects are kept, and that
     would take a fifth of the time.
     """
-    files = [path for path in options.files if os.path.isfile(path)]  # noqa: PTH113  # never raises
-    total = sum(path.stat().st_size for path in files)
-    is_pipe = STDIN in options.files and STDIN not in files
+    total = sum(Path(file).stat().st_size for file in files_of(options.files) if os.path.isfile(file))  # noqa: PTH113
     done = 0
-    with progress_bar("reading", None if is_pipe else total, then=then, wanted=not options.json, after_s=2) as report:
+    with progress_bar("reading", total, then=then, wanted=not options.json, after_s=2) as report:
 
         def on_read(size: int) -> None:
             nonlocal done
@@ -52,6 +110,7 @@ def reading_progress(options: argparse.Namespace, then: str = "comparing") -> It
 
 def add_limits(parser: argparse.ArgumentParser) -> None:
     """Add the options that limit what is read."""
+    parser.set_defaults(code_of_os_error=FILE_FAILED)
     parser.add_argument(
         "--max-events",
         type=whole(1, MAX_EVENTS),
@@ -66,14 +125,7 @@ def add_limits(parser: argparse.ArgumentParser) -> None:
     )
 
 
-def limits(options: argparse.Namespace) -> Limits:
-    """The limits that were given, else the default ones."""
-    given = {"max_mib": options.max_mib, "max_events": options.max_events}
-    return Limits(**{name: value for name, value in given.items() if value is not None})
-
-
-def may_be_lines(options: argparse.Namespace) -> bool:
-    """Whether to try the compiled reader of OTLP lines, which has no limits. It is not worth it for short files."""
-    has_limits = options.max_mib is not None or options.max_events is not None
-    is_possible = BACKEND == "compiled" and not has_limits and all(map(os.path.isfile, options.files))
-    return is_possible and sum(path.stat().st_size for path in options.files) >= _LONG
+def limits(options: argparse.Namespace) -> Limits | None:
+    """The limits that were given, with the default ones for the others; ``None`` if none was given."""
+    given = {name: value for name in ("max_mib", "max_events") if (value := getattr(options, name)) is not None}
+    return Limits(**given) if given else None

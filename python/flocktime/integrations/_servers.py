@@ -59,7 +59,12 @@ def accept_request(
     try:
         return extract(clock, headers, sender=sender)
     except (LeaseExpired, NotReady) as error:
-        if is_new(error, requests):
-            reason = f"{type(error).__name__}: {clean(str(error))}"
-            _logger.error("%s are answered with status %s for now: %s", requests, status, reason)
+        report_unavailable(error, requests, status)
         return None
+
+
+def report_unavailable(error: LeaseExpired | NotReady, requests: str = "HTTP requests", status: str = "503") -> None:
+    """Log once why requests are refused."""
+    if is_new(error, requests):
+        reason = f"{type(error).__name__}: {clean(str(error))}"
+        _logger.error("%s are answered with status %s for now: %s", requests, status, reason)

@@ -16,12 +16,16 @@
 
 from flocktime._common.former import keep_names
 from flocktime.replay._skew.suspects import Diagnosis, Suspect
+from flocktime.replay._tail.slow_calls import CallCost, ServiceCost, SlowCalls, slow_calls
+from flocktime.replay.deskew import Correction, find_correction
 from flocktime.replay.engine import ReplayResult, replay
 from flocktime.replay.formats import read_log, read_logs
 from flocktime.replay.judgement import Verdict, judge_timestamps, judge_wall_times
 from flocktime.replay.recording import Edge, EdgeKind, Event, Limits, LogError, Recording
 
 __all__ = [
+    "CallCost",
+    "Correction",
     "Diagnosis",
     "Edge",
     "EdgeKind",
@@ -30,13 +34,17 @@ __all__ = [
     "LogError",
     "Recording",
     "ReplayResult",
+    "ServiceCost",
+    "SlowCalls",
     "Suspect",
     "Verdict",
+    "find_correction",
     "judge_timestamps",
     "judge_wall_times",
     "read_log",
     "read_logs",
     "replay",
+    "slow_calls",
 ]
 
 keep_names(globals())

@@ -3,22 +3,23 @@
 from __future__ import annotations
 
 from collections import Counter
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Sequence
+from contextlib import suppress
 from dataclasses import dataclass, field
 from itertools import pairwise
 from operator import add
-from pathlib import Path
-from typing import Final
+from typing import Final, NamedTuple
 
-from flocktime._backend import read_edges, read_traces
+from flocktime._backend import read_edges
+from flocktime.replay._origins import Origin, assign_clocks, process_names
 from flocktime.replay._skew.evidence import Evidence, Sampled
-from flocktime.replay._skew.offsets import NEAR_STEP_NS, Offsets
+from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.suspects import Diagnosis, Differences, Pair, diagnose_pairs
 from flocktime.replay.formats import joined
 from flocktime.replay.formats._otlp_lines import DIVIDED, Lines, Unsuited
-from flocktime.replay.formats.text import OnRead
+from flocktime.replay.formats.text import FilePath, OnRead, files_of, name_of
 from flocktime.replay.recording import EdgeKind
-from flocktime.replay.spans import Note, Span, clock_at, process_names, record
+from flocktime.replay.spans import Note, Span, record_with_counts
 
 _UNITS_US: Final = (0, 1, 1_000, 1_000_000)
 #: The kinds of edges by their numbers.
@@ -39,7 +40,7 @@ class Summary:
         diagnosis: which process probably has a wrong wall clock.
         notes: remarks on parts of the log that were ignored.
         evidence: what the spans say about their clocks.
-        names: the process of each service and address.
+        names: the name of each process.
     """
 
     format: str
@@ -53,61 +54,70 @@ class Summary:
     diagnosis: Diagnosis = field(default_factory=lambda: Diagnosis(has_times=True))
     notes: list[str] = field(default_factory=list)
     evidence: Evidence = field(default_factory=Evidence)
-    names: dict[tuple[str, str], str] = field(default_factory=dict)
+    names: dict[Origin, str] = field(default_factory=dict)
 
 
-def summary_of(paths: Sequence[Path], on_read: OnRead | None = None) -> Summary:
-    """Summarise files of OTLP lines that are one recording. Errors are those of ``summarise``."""
-    return _Edges(paths, on_read).summary()[1]
+class _Found(NamedTuple):
+    """What ``read_edges`` returns, with numbers in place of processes.
+
+    Attributes:
+        common: the pairs of files that have a trace in common.
+        counts: of events, of spans without their parent, of moved spans, and of divided traces.
+        tallies: as in ``_Edges``.
+        processes: the counters of each ``Process``.
+        samples: as ``Evidence.edges``.
+        messages: as ``Messages.by_pair``, if they were asked for.
+    """
+
+    common: set[tuple[int, int]]
+    counts: list[int]
+    tallies: dict[tuple[int, int, int], tuple[int, list[int]]]
+    processes: dict[int, list[int]]
+    samples: dict[tuple[int, int], dict[Sampled, int]]
+    messages: dict[tuple[int, int], bytes]
 
 
-def summarise(paths: Sequence[Path], on_read: OnRead | None = None) -> list[tuple[list[str], Summary]]:
+def summary_of(files: Sequence[FilePath], on_read: OnRead | None = None, messages: Messages | None = None) -> Summary:
+    """Summarise files of OTLP lines that are one recording, and add to ``messages``. Errors are those of ``summarise``."""
+    return _Edges(files, on_read, messages).summary()[1]
+
+
+def summarise(
+    paths: Sequence[FilePath], on_read: OnRead | None = None, is_wanted: Callable[[list[FilePath]], bool] = bool
+) -> list[tuple[list[str], Summary]]:
     """Summarise each recording in files of OTLP lines, however large they are.
 
-    Files with spans of the same trace are one recording.
+    The files of a folder are one recording, and so are files with spans of the same trace. Of several recordings, those are left
+    out whose files are not wanted, or need the fallback.
 
     Raises:
-        Unsuited: the files must be read in the usual way.
+        Unsuited: all files need the fallback.
         LogError: there are too many processes.
         OSError: a file cannot be read.
     """
-    common, summary = _Edges(paths, on_read).summary()
-    groups = joined(len(paths), common)
-    if len(groups) > 1:
-        return [found for group in groups for found in summarise([paths[file] for file in group], on_read)]
-    return [([str(path) for path in paths], summary)]
-
-
-def settle(paths: Sequence[Path], names: Mapping[tuple[str, str], str], offsets: Offsets) -> None:
-    """Let the traces of a recording decide near the moments at which clocks were set: see ``Offsets.settle``.
-
-    Args:
-        paths: the files that were summarised.
-        names: the process of each service and address, as in the summary.
-        offsets: what was found of these files.
-    """
-    processes = ["", *names.values()]
-
-    def on_call(trace: str, cause: str, effect: str, edge: Sampled) -> None:
-        offsets.settle(trace[-16:], processes[int(cause)], processes[int(effect)], edge)
-
-    lines = Lines(paths, names=names)
-    lines.on_trace = lambda spans: record("", spans, on_call)
-    near = {
-        number: [
-            (min(segment.until_ns, after.since_ns) - NEAR_STEP_NS, max(segment.until_ns, after.since_ns) + NEAR_STEP_NS)
-            for segment, after in pairwise(offsets.moves.get(process, ()))
-        ]
-        for number, process in enumerate(processes)
-    }
-    read_traces(lines, len(paths), {number: times for number, times in near.items() if times})
+    files: list[FilePath] = []
+    together: list[tuple[int, int]] = []
+    for path in paths:
+        first = len(files)
+        files += files_of([path])
+        together += pairwise(range(first, len(files)))
+    common, summary = _Edges(files, on_read).summary()
+    groups = [[files[number] for number in numbers] for numbers in joined(len(files), [*common, *together])]
+    if len(groups) == 1:
+        return [(list(map(name_of, files)), summary)]
+    found = []
+    for group in filter(is_wanted, groups):
+        with suppress(Unsuited):
+            found.append((list(map(name_of, group)), summary_of(group, on_read)))
+    return found
 
 
 class _Edges(Lines):
     """Counts the edges between processes, whose numbers are in place of their names."""
 
-    def __init__(self, paths: Sequence[Path], on_read: OnRead | None = None) -> None:
+    def __init__(self, paths: Sequence[FilePath], on_read: OnRead | None, messages: Messages | None = None) -> None:
         super().__init__(paths, on_read)
+        self._messages, self._odd_messages = messages, Messages()
         self.on_trace = self._record
         self._events = 0
         self._notes = Counter[str]()
@@ -118,14 +128,12 @@ class _Edges(Lines):
         self._tallies: dict[tuple[int, int, int], tuple[int, list[int]]] = {}
 
     def _record(self, spans: list[Span]) -> None:
-        recording = record("OTLP", spans)
+        recording, notes = record_with_counts("OTLP", spans, None if self._messages is None else self._odd_messages.add)
         events = recording.events
         self._odd.include(recording.evidence, {})
         self._events += len(events)
         self._seen.update(map(int, recording.processes))
-        for note in recording.notes:
-            count, what = note.split(" ", 1)
-            self._notes[what] += int(count)
+        self._notes.update(notes)
         for edge in recording.edges:
             cause, effect = events[edge.cause], events[edge.effect]
             later_us = (effect.wall_us or 0) - (cause.wall_us or 0)
@@ -134,24 +142,43 @@ class _Edges(Lines):
 
     def summary(self) -> tuple[set[tuple[int, int]], Summary]:
         """Read all files. Returns the pairs of files that have a trace in common, too."""
-        common, (events, orphans, moved, divided), tallies, processes, samples = read_edges(self, len(self._paths))
-        if not processes and not self._events:
-            raise Unsuited  # the usual reader says why there are no spans
+        read = _Found(*read_edges(self, len(self._paths), self._messages is not None))
+        events, orphans, moved, divided = read.counts
+        if not read.processes and not self._events:
+            raise Unsuited  # the fallback says why there are no spans
         self._notes.update({Note.ORPHAN: orphans, Note.MOVED: moved, DIVIDED: divided})
-        for key, tally in tallies.items():
+        for key, tally in read.tallies.items():
             self._add(key, *tally)
-        names = process_names(key for key, number in self.names.items() if number in self._seen.union(processes))
-        named = {self.names[key]: name for key, name in names.items()}
+        seen = self._seen.union(read.processes)
+        names = process_names(origin for origin, number in self.names.items() if number in seen)
+        named = {self.names[origin]: name for origin, name in names.items()}
+        evidence = self._evidence(read, named)
+        assign_clocks(evidence, names)
+        if self._messages is not None:
+            self._hand_over(self._messages, read, named)
+        found = Summary("OTLP", sorted(names.values()), self._events + events, names=names, evidence=evidence)
+        self._judge(found, named)
+        found.notes = [f"{count} {what}" for what in (*Note, DIVIDED) if (count := self._notes[what])] + self.notes()
+        return read.common, found
+
+    def _evidence(self, read: _Found, named: dict[int, str]) -> Evidence:
         evidence = Evidence()
         evidence.include(self._odd, {str(number): name for number, name in named.items()})
-        for number, counts in sorted(processes.items()):
+        for number, counts in sorted(read.processes.items()):
             evidence.count(named[number], "", counts)
-        for (cause, effect), sample in sorted(samples.items()):
+        for (cause, effect), sample in sorted(read.samples.items()):
             evidence.add_edges(named[cause], named[effect], sample)
-        for (_, address), name in names.items():
-            if name in evidence.processes:
-                evidence.processes[name].clock = clock_at(address)
-        found = Summary("OTLP", sorted(names.values()), self._events + events, names=names, evidence=evidence)
+        return evidence
+
+    def _hand_over(self, messages: Messages, read: _Found, named: dict[int, str]) -> None:
+        for (cause, effect), numbers in self._odd_messages.by_pair.items():
+            messages.by_pair[named[int(cause)], named[int(effect)]] += numbers
+        for pair in sorted(read.messages):
+            messages.by_pair[named[pair[0]], named[pair[1]]].frombytes(read.messages.pop(pair))
+
+    def _judge(self, found: Summary, named: dict[int, str]) -> None:
+        """Add the numbers of edges and of inversions to a summary, and the diagnosis."""
+        evidence = found.evidence
         differences: dict[Pair, Differences] = {}
         for (cause, effect, kind), (smallest_us, (count, earlier, *beyond)) in sorted(self._tallies.items()):
             pair = Pair(named[cause], named[effect])
@@ -169,8 +196,6 @@ class _Edges(Lines):
             found.inverted[KINDS[kind].value] += earlier
         found.judged = found.edges  # all spans of these traces have times
         found.diagnosis = diagnose_pairs(differences, found.processes, evidence)
-        found.notes = [f"{count} {what}" for what in (*Note, DIVIDED) if (count := self._notes[what])] + self.notes()
-        return common, found
 
     def _add(self, key: tuple[int, int, int], smallest_us: int, counts: Sequence[int]) -> None:
         known_us, known = self._tallies.get(key, (smallest_us, [0] * len(counts)))

@@ -14,21 +14,26 @@ from bisect import bisect
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from pathlib import Path
 from typing import Any, Final, TypeAlias
 
 from flocktime._backend import write_moved
+from flocktime.replay._origins import Origin, process_names
+from flocktime.replay._reading import read_traces
+from flocktime.replay._skew.clocks import clocks_of
+from flocktime.replay._skew.decision import decide
 from flocktime.replay._skew.evidence import Evidence
-from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment, solve
-from flocktime.replay._summary import settle, summary_of
+from flocktime.replay._skew.messages import Messages
+from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment
+from flocktime.replay._summary import summary_of
+from flocktime.replay._viewers import VIEWERS, for_viewer
 from flocktime.replay.formats import read_spans
-from flocktime.replay.formats._otlp_lines import Lines, Unsuited
+from flocktime.replay.formats._otlp_lines import Lines
 from flocktime.replay.formats.json_documents import added_by_escapes, documents, valid_escapes
 from flocktime.replay.formats.json_spans import WITHOUT_SPANS, Place, places
 from flocktime.replay.formats.span_fields import Fields, SpanReader, is_span, move, restore_ends
-from flocktime.replay.formats.text import OnRead, contents, encoding
+from flocktime.replay.formats.text import FilePath, OnRead, contents, encoding, files_of
 from flocktime.replay.recording import Limits, LogError
-from flocktime.replay.spans import Span, process_names, record
+from flocktime.replay.spans import Span, record
 
 __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
 
@@ -57,28 +62,56 @@ class Correction:
     names: dict[tuple[str, str], str]
     notes: list[str] = field(default_factory=list)
     is_lines: bool = False
+    _origins: dict[Origin, str] = field(default_factory=dict, repr=False)
+    _messages: Messages = field(default_factory=Messages, repr=False, compare=False)
+
+    def __post_init__(self) -> None:
+        self._origins = self._origins or {Origin(*key): name for key, name in self.names.items()}
 
     @property
     def moved(self) -> int:
         """Number of spans whose clock is corrected."""
         return sum(self.evidence.processes[process].spans for process in self.offsets.moves)
 
+    @property
+    def out_of_order(self) -> tuple[int, int]:
+        """The number of calls between processes that are out of order, without and with the correction."""
+        return self.offsets.out_of_order
+
     def report(self) -> list[str]:
         """What was found, as sentences."""
+        found = self._moved_in_words() if self.offsets.moves else [f"{self._why_nothing_moved()}: nothing was changed"]
+        (before, after), calls = self.out_of_order, self.offsets.calls
+        if before:
+            found.append(f"calls out of order: {before:,} of {calls:,} before, {after:,} after")
+        return [*found, *self.offsets.notes, *self.notes]
+
+    def _moved_in_words(self) -> list[str]:
         amounts: dict[str, list[str]] = {}
         for process, segments in self.offsets.moves.items():
             amounts.setdefault(" then ".join(map(_in_words, segments[:4])), []).append(process)
-        found = [f"{', '.join(names)} {'was' if len(names) == 1 else 'were'} {how}" for how, names in amounts.items()]
+        found = []
+        for how, processes in amounts.items():
+            names = _with_nodes(processes, self.evidence)
+            found.append(f"{', '.join(names)} {'was' if len(names) == 1 else 'were'} {how}")
         total = sum(process.spans for process in self.evidence.processes.values())
-        moved = f"{'up to ' * self.offsets.was_set}{self.moved:,} of {total:,} spans moved"
-        found.append(moved if found else "no clock is evidently wrong: nothing was changed")
-        return [*found, *self.offsets.notes, *self.notes]
+        return [*found, f"{'up to ' * self.offsets.was_set}{self.moved:,} of {total:,} spans moved"]
+
+    def _why_nothing_moved(self) -> str:
+        if not self.evidence.edges:
+            return "nothing was compared, because no call or message connects two processes"
+        if self.offsets.doubtful:
+            return "the clocks seem to differ, but it is not evident which is wrong"
+        clock_of = clocks_of(self.evidence)
+        if all(clock_of[cause] == clock_of[effect] for cause, effect in self.evidence.edges):
+            return "nothing was compared, because all calls stay on one machine"
+        return "all clocks agree, as far as the calls show"
 
     def by_us(self, process: str, trace: str, start_us: int) -> int:
         """The time by which a span must be moved, in microseconds; 0 if it stays."""
         return round(self.offsets.by_ns(process, trace, start_us * 1000) / 1000)
 
-    def write(self, path: Path, output: Output, on_read: OnRead | None = None) -> None:
+    def write(self, path: FilePath, output: Output, on_read: OnRead | None = None) -> None:
         """Write a file of the recording with corrected times.
 
         Raises:
@@ -120,11 +153,23 @@ class Correction:
         changed = False
         for value, span, end_us in spans:
             if span.start_us is not None:
-                by_us = self.by_us(self.names.get((span.service, span.address), ""), span.trace[-16:], span.start_us)
+                by_us = self.by_us(self._origins.get(span.origin, ""), span.trace[-16:], span.start_us)
                 if by_us != span.moved_us or span.end_us != end_us:
                     move(value, by_us, had_end=span.end_us == end_us)
                     changed = True
         return changed
+
+
+def _with_nodes(processes: Sequence[str], evidence: Evidence) -> list[str]:
+    """The names of processes. Those on a node of Kubernetes stand behind its name."""
+    by_node: dict[str, list[str]] = {}
+    for process in processes:
+        by_node.setdefault(evidence.processes[process].node, []).append(process)
+    names = by_node.pop("", [])
+    for node, pods in by_node.items():
+        more = f" and {len(pods) - 3} more" if len(pods) > 3 else ""
+        names.append(f"{node} ({', '.join(sorted(pods)[:3])}{more})")
+    return names
 
 
 def _in_words(segment: Segment) -> str:
@@ -164,23 +209,30 @@ class OneTrace:
     def write(self, data: bytes) -> None:
         """Search whole JSON documents."""
         text = valid_escapes(data.decode(*encoding(data)))
-        for part in text.splitlines(keepends=True) if _LINES.match(text) else (text,):
+        parts = text.split("\n") if _LINES.match(text) else [text]  # a string may contain other line separators
+        for part in parts:
             if any(written in part.lower() for written in self._written):
                 for document in documents(iter((part,)), lambda _: None):
                     if not isinstance(document.value, LogError):
                         self._add(json.loads(part[document.start : document.end], strict=False))
 
-    def document(self) -> bytes:
-        """One document with all that was found.
+    def document(self, viewer: str | None = None) -> bytes:
+        """One document with all that was found, in the shape that ``"grafana"``, ``"jaeger"`` or ``"zipkin"`` imports.
 
         Raises:
-            LogError: no file has this trace.
+            LogError: no file has this trace, or the viewer does not import its format.
+            ValueError: the viewer is unknown.
         """
+        if viewer not in (None, *VIEWERS):
+            raise ValueError(f"viewer must be one of {', '.join(VIEWERS)}, got {viewer!r}")
         if not self._found:
             raise LogError(f"no span has the trace id {self._id}")
         found = self._found.copy()
         spans = found.pop("", [])
-        return json.dumps([*spans, found] if spans and found else spans or found).encode() + b"\n"
+        if viewer is not None and "batches" in found:
+            found["resourceSpans"] = found.get("resourceSpans", []) + found.pop("batches")
+        document = [*spans, found] if spans and found else spans or found
+        return json.dumps(document if viewer is None else for_viewer(document, viewer)).encode() + b"\n"
 
     def _add(self, value: Any, name: str = "") -> None:
         """Join lists by their names. An object that names processes stays whole, in the list where viewers expect it."""
@@ -192,7 +244,8 @@ class OneTrace:
             if isinstance(part, dict):
                 name = "" if is_span(part) else "data" if "processes" in part else "resourceSpans"
                 part = [part]
-            self._found.setdefault(name, []).extend(part)
+            for each in part:  # the API of Zipkin returns a list for each trace
+                self._found.setdefault(name, []).extend(each if isinstance(each, list) else [each])
 
     def _only(self, value: Any) -> Any:
         """What is left of a value without the spans of other traces; ``None`` if it has no span of this one."""
@@ -216,11 +269,11 @@ class OneTrace:
 class _Writer(Lines):
     """Writes a file of OTLP lines for the compiled core."""
 
-    def __init__(self, correction: Correction, path: Path, output: Output, on_read: OnRead | None) -> None:
-        super().__init__([path], on_read, correction.names)
+    def __init__(self, correction: Correction, path: FilePath, output: Output, on_read: OnRead | None) -> None:
+        super().__init__([path], on_read, correction._origins)
         self.write = output
         self._correction = correction
-        self._processes = ["", *correction.names.values()]
+        self._processes = ["", *correction._origins.values()]
 
     def by_us(self, process: int, trace: str, start_us: int) -> int:
         """By how much a span is moved."""
@@ -241,7 +294,7 @@ class _Writer(Lines):
 
 
 def find_correction(
-    paths: Sequence[Path],
+    paths: Sequence[FilePath],
     *,
     reference: str | None = None,
     limits: Limits | None = None,
@@ -249,30 +302,38 @@ def find_correction(
 ) -> Correction:
     """Find the wrong clocks of a recording, from the order of causes and effects alone.
 
+    No correction is kept that would put more calls between any two processes out of order.
+
     Args:
-        paths: its files, which must exist: standard input can be read once only.
-        reference: a process or host whose clock is right. Otherwise that of most others is.
+        paths: its files or folders. They are read again by ``write``, so a pipe will not do.
+        reference: a service, process, host or node whose clocks are right. Otherwise that of most others is.
         limits: the largest files that are read; ``None``: OTLP lines of any size, others as ``read_log`` reads them.
         on_read: called with the number of bytes of each piece that was read.
 
     Raises:
         LogError: a file cannot be read.
         ValueError: the recording has no such reference.
+        TypeError: ``paths`` is a single path.
+
+    >>> find_correction(["missing.json"])
+    Traceback (most recent call last):
+    flocktime.replay.recording.LogError: missing.json: No such file or directory
     """
-    try:
-        if write_moved is None or limits is not None:
-            raise Unsuited
-        found = summary_of(paths, on_read)
-        offsets = solve(found.evidence, reference)
-        if offsets.was_set:
-            settle(paths, found.names, offsets)
-        return Correction(offsets, found.evidence, found.names, found.notes, is_lines=True)
-    except (Unsuited, OSError):  # the usual reader says what is wrong
+
+    def fast_path() -> Correction:
+        messages = Messages()
+        found = summary_of(files_of(paths), on_read, messages)
+        return Correction(Offsets(), found.evidence, {}, found.notes, True, found.names, messages)
+
+    def fallback() -> Correction:
         spans, notes, errors = read_spans(paths, limits=limits, on_read=on_read)
-    if errors:
-        raise errors[0]
-    evidence = record("", spans).evidence
-    offsets = solve(evidence, reference)
-    if offsets.was_set:
-        record("", spans, lambda trace, *call: offsets.settle(trace[-16:], *call))
-    return Correction(offsets, evidence, process_names((span.service, span.address) for span in spans), notes)
+        if errors:
+            raise errors[0]
+        messages = Messages()
+        evidence = record("", spans, messages.add).evidence
+        return Correction(Offsets(), evidence, {}, notes, False, process_names(span.origin for span in spans), messages)
+
+    correction = read_traces(paths, limits, fast_path, fallback, also_short=True)  # its writer keeps every other byte
+    correction.names = {(origin.service, origin.address): name for origin, name in correction._origins.items()}
+    correction.offsets = decide(correction.evidence, correction._messages, reference)
+    return correction

@@ -7,6 +7,8 @@ request      start of CLIENT → of SERVER      two halves of one call: they sha
 response     end of SERVER → of CLIENT        the same, if there is one server only, and the client reports no error
                                               that left it without an answer
 message      start of PRODUCER → of CONSUMER  one way: the producer does not wait
+link         start of a span → end of a        the consumer links to it; it may add the link while it runs
+             consumer
 parent span  start of a span → of its child   the child's context comes from its parent
 duration     start of a span → its end        one operation in one process
 ===========  ===============================  ====================================================================
@@ -17,16 +19,16 @@ outlive its parent. Annotations may lie outside of their span, so they have no e
 
 from __future__ import annotations
 
-import re
 from collections import Counter, defaultdict
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
 from itertools import chain
 from typing import Final, NamedTuple, TypeAlias
 
+from flocktime.replay._origins import Origin, assign_clocks, clock_at, process_names
 from flocktime.replay._skew.evidence import Evidence, Sampled
-from flocktime.replay.recording import MAX_PROCESSES, Edge, EdgeKind, Event, LogError, Recording
+from flocktime.replay.recording import Edge, EdgeKind, Event, Recording
 
 __all__ = ["Note", "Span", "clock_at", "distinct_reports", "on_cycles", "process_names", "record"]
 
@@ -43,7 +45,7 @@ _CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
     ("CLIENT", "SERVER"): EdgeKind.REQUEST,
     ("PRODUCER", "CONSUMER"): EdgeKind.MESSAGE,
 }
-_LOOPBACK: Final = re.compile(r"localhost\b|127\.|::1$|0\.0\.0\.0$")
+_RECEIVING: Final = frozenset(("receive", "poll"))
 KINDS: Final = ("CLIENT", "CONSUMER", "PRODUCER", "SERVER")
 
 SpanKey = tuple[str, str]  # trace id, span id
@@ -79,6 +81,10 @@ class Span:
         file: the file of the line.
         moved_us: by how much the file shows it later than it was recorded, since another tool has moved it.
         by_jaeger: that was Jaeger, which may have moved the start alone.
+        node, host_id: the machine of the process, as far as it is known.
+        namespace: that of the service.
+        waits: it waits for messages, so that it begins before they are sent. Its kind is ``None``.
+        links: for a consumer, the spans that have sent its messages.
     """
 
     line: int
@@ -97,10 +103,20 @@ class Span:
     file: str = ""
     moved_us: int = 0
     by_jaeger: bool = False
+    node: str = ""
+    host_id: str = ""
+    namespace: str = ""
+    waits: bool = False
+    links: tuple[SpanKey, ...] = ()
 
     @property
     def key(self) -> SpanKey:
         return self.trace, self.id
+
+    @property
+    def origin(self) -> Origin:
+        """What identifies its process."""
+        return Origin(self.service, self.address, self.node, self.host_id)
 
     @property
     def clock(self) -> str:
@@ -108,15 +124,9 @@ class Span:
         return clock_at(self.address)
 
 
-def clock_at(address: str) -> str:
-    """The clock of the processes at an address: that of the host or the instance; empty if only the service is known.
-
-    Services on one host share its clock. A loopback address says nothing, since every host has it.
-
-    >>> clock_at("10.0.0.7"), clock_at("127.0.0.1")
-    ('10.0.0.7', '')
-    """
-    return "" if _LOOPBACK.match(address) else address
+def is_receiving(name: str) -> bool:
+    """Whether a consumer of this name waits for messages. Earlier conventions say that only in the name."""
+    return not _RECEIVING.isdisjoint(name.split())
 
 
 def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = None) -> Recording:
@@ -127,8 +137,15 @@ def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = No
     Raises:
         LogError: there are too many processes.
     """
+    return record_with_counts(log_format, reports, on_call)[0]
+
+
+def record_with_counts(
+    log_format: str, reports: Sequence[Span], on_call: OnCall | None
+) -> tuple[Recording, dict[Note, int]]:
+    """The same, and the number of each of its notes."""
     distinct = distinct_reports(reports)
-    names = process_names((span.service, span.address) for span in distinct)
+    names = process_names(span.origin for span in distinct)
     notes = dict.fromkeys(Note, 0)
     notes[Note.REPEATED] = len(reports) - len(distinct)
     notes[Note.MOVED] = sum(span.moved_us != 0 for span in reports)
@@ -136,7 +153,7 @@ def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = No
     recording = Recording(log_format, [], [])
     events, edges = recording.events, recording.edges
     for span in distinct:
-        process = names[span.service, span.address]
+        process = names[span.origin]
         if span.start_us is None:
             operations.add_fragment(span)
         else:
@@ -147,10 +164,11 @@ def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = No
                 edges.append(Edge(start.event, end.event, EdgeKind.DURATION))
         events += _events(span, process)
     edges += operations.edges(recording.evidence, on_call)
+    assign_clocks(recording.evidence, names)
     clocks = recording.evidence.processes.items()
     recording.resolutions_us = {process: max(1, clock.resolution_ns // 1000) for process, clock in clocks}
     recording.notes = [f"{count} {what}" for what, count in notes.items() if count]
-    return recording
+    return recording, notes
 
 
 def _join_traces(reports: Sequence[Span]) -> None:
@@ -173,31 +191,15 @@ def distinct_reports(reports: Sequence[Span]) -> list[Span]:
     _join_traces(reports)
     found: dict[tuple[object, ...], Span] = {}
     for report in reports:
-        if report.kind == "CONSUMER" and "receive" in report.name.split():  # it has waited for the message
-            report.kind = None
-        content = (report.trace, report.id, report.parent, report.kind, report.name, report.service, report.address,
+        if report.kind == "CONSUMER" and is_receiving(report.name):
+            report.kind, report.waits = None, True
+        content = (report.trace, report.id, report.parent, report.kind, report.name, report.origin,
                    report.start_us, report.end_us, report.annotations)  # fmt: skip
         first = found.setdefault(content, report)
+        if report.links != first.links:
+            first.links += report.links
         first.answered = first.answered and report.answered
     return list(found.values())
-
-
-def process_names(processes: Iterable[tuple[str, str]]) -> dict[tuple[str, str], str]:
-    """The name of each process, given by service and address. Ports are ignored, since they vary with the connection.
-
-    The address is part of the name only if a service has several.
-    """
-    addresses: dict[str, set[str]] = defaultdict(set)
-    for service, address in processes:
-        addresses[service].add(address)
-    names = {
-        (service, address): f"{service}@{address}" if address and (len(known) > 1 or not service) else service
-        for service, known in addresses.items()
-        for address in known
-    }
-    if len(names) > MAX_PROCESSES:
-        raise LogError(f"more than {MAX_PROCESSES} processes")
-    return {key: name or "(unnamed)" for key, name in names.items()}
 
 
 def _events(span: Span, process: str) -> list[Event]:
@@ -225,6 +227,30 @@ class _Operation:
     process: str
     start: _Moment
     end: _Moment | None
+
+
+def _count(evidence: Evidence, operation: _Operation, cause: _Operation) -> None:
+    """Add a span to the counters of its process."""
+    is_root = not operation.span.parent
+    end_ns = None if operation.end is None else operation.end.us * 1000
+    is_entry = is_root or cause.process != operation.process
+    evidence.add_span(operation.process, "", operation.start.us * 1000, end_ns, entry=is_entry, root=is_root)
+
+
+def _received(effect: _Operation, cause: _Operation) -> _Moment:
+    """When a span has heard of its parent. A receiver of messages, or a page that a server has sent, may begin before."""
+    is_remote_child = cause.process != effect.process and effect.span.kind is None
+    waits = effect.span.waits or (is_remote_child and cause.span.kind in ("PRODUCER", "SERVER"))
+    return effect.end if waits and effect.end and effect.start.us < cause.start.us else effect.start
+
+
+def _is_answer(server: Span, client: Span) -> bool:
+    """Whether a client has waited for its only server.
+
+    A server span that takes no time by an exact clock only marks when a job ran, as in Temporal. That may be much later.
+    """
+    is_mark = server.start_us == server.end_us and (server.start_us or 0) % 1000 != 0
+    return client.answered and not is_mark
 
 
 class _Operations:
@@ -255,30 +281,55 @@ class _Operations:
         servers = Counter(client.start for client, kind in causes.values() if kind is EdgeKind.REQUEST)
         edges: list[Edge] = []
         answers: list[Edge] = []
-        for effect in chain.from_iterable(self._by_key.values()):
-            span, start, end = effect.span, effect.start, effect.end
-            cause, kind = causes.get(start.event, (effect, EdgeKind.DURATION))
+
+        def add(
+            cause: _Operation, effect: _Operation, received: _Moment, kind: EdgeKind, response_ns: int | None
+        ) -> None:
             is_message = cause.process != effect.process
-            is_entry = is_message or not span.parent
-            end_ns = None if end is None else end.us * 1000
-            evidence.add_span(effect.process, span.clock, start.us * 1000, end_ns, entry=is_entry, root=not span.parent)
-            if cause is effect:
-                continue
-            # It has waited for a message, or belongs to a page that a server has sent: then it may begin before.
-            waits = is_message and span.kind is None and cause.span.kind in ("PRODUCER", "SERVER")
-            received = end if waits and end and start.us < cause.start.us else start
             edges.append(Edge(cause.start.event, received.event, kind, is_message))
-            response_ns = None
-            is_only = servers[cause.start] == 1 and self._only[cause.span.key, "CLIENT"] is cause
-            if kind is EdgeKind.REQUEST and is_only and cause.span.answered and end and cause.end:
-                answers.append(Edge(end.event, cause.end.event, EdgeKind.RESPONSE, is_message))
-                response_ns = (cause.end.us - end.us) * 1000
             if is_message:
                 request_ns = (received.us - cause.start.us) * 1000
                 edge = evidence.add(cause.process, effect.process, cause.start.us * 1000, request_ns, response_ns)
                 if on_call is not None:
-                    on_call(span.trace, cause.process, effect.process, edge)
+                    on_call(cause.span.trace, cause.process, effect.process, edge)
+
+        for effect in chain.from_iterable(self._by_key.values()):
+            cause, kind = causes.get(effect.start.event, (effect, EdgeKind.DURATION))
+            _count(evidence, effect, cause)
+            if cause is effect:
+                continue
+            response_ns = None
+            is_only = servers[cause.start] == 1 and self._only[cause.span.key, "CLIENT"] is cause
+            if (
+                kind is EdgeKind.REQUEST
+                and is_only
+                and _is_answer(effect.span, cause.span)
+                and effect.end
+                and cause.end
+            ):
+                answers.append(
+                    Edge(effect.end.event, cause.end.event, EdgeKind.RESPONSE, cause.process != effect.process)
+                )
+                response_ns = (cause.end.us - effect.end.us) * 1000
+            add(cause, effect, _received(effect, cause), kind, response_ns)
+        for producer, consumer, end in self._links():
+            add(producer, consumer, end, EdgeKind.MESSAGE, None)
         return edges + answers
+
+    def _links(self) -> list[tuple[_Operation, _Operation, _Moment]]:
+        """Each span to which a consumer links, with the consumer and its end. A link to its parent says nothing new."""
+        linking = [each for each in chain.from_iterable(self._by_key.values()) if each.span.links]
+        if not linking:
+            return []
+        by_short_key = {(trace[-16:], own): found for (trace, own), found in self._by_key.items()}
+        links: dict[tuple[object, ...], tuple[_Operation, _Operation, _Moment]] = {}  # repeated ones count once
+        for consumer in linking:
+            for trace, own in consumer.span.links:
+                found = by_short_key.get((trace[-16:], own), [])
+                if len(found) == 1 and consumer.end and own not in (consumer.span.parent, consumer.span.id):
+                    key = found[0].start, consumer.span.id, consumer.process, consumer.end.us
+                    links.setdefault(key, (found[0], consumer, consumer.end))
+        return list(links.values())
 
     def _causes(self) -> dict[int, tuple[_Operation, EdgeKind]]:
         """What happened before the start of each operation and why, by the position of that start."""

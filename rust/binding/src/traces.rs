@@ -4,7 +4,9 @@ use std::collections::{BTreeSet, HashMap};
 use std::mem::take;
 use std::sync::Mutex;
 
-use flocktime_traces::{Edges, Host, Message, Moves, Reader, Span, Stopped, Traits, Window, calls, content, kind_of};
+use flocktime_traces::{
+    Edges, Host, LINK, Message, Moves, Reader, Span, Stopped, Traits, Window, calls, content, kind_of,
+};
 use pyo3::prelude::*;
 use pyo3::types::PyBytes;
 
@@ -96,11 +98,19 @@ fn reading<T: Send>(object: &Bound<'_, PyAny>, work: impl FnOnce(&Lines) -> Resu
     found.map_err(|Stopped| error.expect("it says why"))
 }
 
-/// Reads all files, and calls `each` with the spans of each trace. If it returns `false`, the object gets them. Returns the number of
-/// traces that were divided.
-fn traces(lines: &Lines, files: u16, mut each: impl FnMut(&[Span]) -> Result<bool, Stopped>) -> Result<u64, Stopped> {
-    let mut each = |trace: &[Span]| {
-        if each(trace)? {
+/// Reads all files, and calls `each` with the spans of each trace, and with the links to them. If it returns `false`, the object
+/// gets the spans. Returns the number of traces that were divided.
+fn traces(
+    lines: &Lines,
+    files: u16,
+    each: &mut dyn FnMut(&[Span], &[Span]) -> Result<bool, Stopped>,
+) -> Result<u64, Stopped> {
+    let mut each = |all: &[Span]| {
+        let is_link = |span: &Span| span.kind == LINK;
+        let parts: Option<(Vec<Span>, Vec<Span>)> =
+            all.iter().any(is_link).then(|| all.iter().copied().partition(is_link));
+        let (links, trace) = parts.as_ref().map_or((&[][..], all), |(links, trace)| (links, trace));
+        if trace.is_empty() || each(trace, links)? {
             return Ok(());
         }
         let row = |span: &Span| {
@@ -127,29 +137,34 @@ fn traces(lines: &Lines, files: u16, mut each: impl FnMut(&[Span]) -> Result<boo
 }
 
 /// What is found in a recording: the pairs of files with a common trace, the numbers of events, orphans, moved spans and divided
-/// traces, and the tallies, counters and samples of `Edges`.
+/// traces, and the tallies, counters, samples and messages of `Edges`. `_Found` in `_summary.py` names them.
 type Found = (
     BTreeSet<(u16, u16)>,
     [u64; 4],
     HashMap<(u32, u32, u8), (i64, [u64; 5])>,
     HashMap<u32, [u64; 7]>,
     HashMap<(u32, u32), HashMap<Message, u64>>,
+    HashMap<(u32, u32), Vec<u8>>,
 );
 
 /// Find the edges of a recording. The interpreter is released meanwhile.
 #[pyfunction]
-pub(crate) fn read_edges(lines: &Bound<'_, PyAny>, files: u16) -> PyResult<Found> {
+pub(crate) fn read_edges(lines: &Bound<'_, PyAny>, files: u16, with_messages: bool) -> PyResult<Found> {
     reading(lines, |lines| {
-        let (mut edges, mut common) = (Edges::default(), BTreeSet::new());
-        let divided = traces(lines, files, |trace| {
-            common
-                .extend(trace.windows(2).map(|pair| (pair[0].file, pair[1].file)).filter(|(one, other)| one != other));
+        let mut edges = Edges { messages: with_messages.then(HashMap::new), ..Edges::default() };
+        let mut common = BTreeSet::new();
+        let divided = traces(lines, files, &mut |trace, links| {
+            let first = trace[0].file;
+            common.extend(trace.iter().chain(links).filter(|span| span.file != first).map(|span| (first, span.file)));
+            if !links.is_empty() {
+                edges.add_links(trace, links);
+            }
             Ok(edges.add(trace))
         })?;
         let counts = [edges.events, edges.orphans, edges.moved, divided];
         let by_message = |sample: BTreeSet<_>| sample.into_iter().map(|(hash, message)| (message, hash)).collect();
         let samples = edges.samples.into_iter().map(|(pair, sample)| (pair, by_message(sample))).collect();
-        Ok((common, counts, edges.tallies, edges.processes, samples))
+        Ok((common, counts, edges.tallies, edges.processes, samples, edges.messages.unwrap_or_default()))
     })
 }
 
@@ -159,7 +174,7 @@ pub(crate) fn read_calls(lines: &Bound<'_, PyAny>, files: u16) -> PyResult<(usiz
     reading(lines, |lines| {
         let (mut requests, mut found) = (0, Vec::new());
         let hand_over = |found| lines.call(|object| object.call_method1("calls", (found,)).map(drop));
-        let divided = traces(lines, files, |trace| {
+        let divided = traces(lines, files, &mut |trace, _| {
             let is_ordinary = calls(trace, &mut requests, &mut found);
             if found.len() >= CALLS {
                 hand_over(take(&mut found))?;
@@ -169,18 +184,6 @@ pub(crate) fn read_calls(lines: &Bound<'_, PyAny>, files: u16) -> PyResult<(usiz
         hand_over(found)?;
         Ok((requests, divided))
     })
-}
-
-/// Hand over the traces that have a span of one of these processes from one time to another, in nanoseconds.
-#[pyfunction]
-pub(crate) fn read_traces(lines: &Bound<'_, PyAny>, files: u16, near: HashMap<u32, Vec<(i64, i64)>>) -> PyResult<()> {
-    let is_near = |span: &Span| {
-        let times = near.get(&span.process).into_iter().flatten();
-        times.into_iter().any(|(since_ns, until_ns)| {
-            [span.start_us, span.end_us].iter().any(|us| (*since_ns..=*until_ns).contains(&(us * 1000)))
-        })
-    };
-    reading(lines, |lines| traces(lines, files, |trace| Ok(!trace.iter().any(is_near))).map(drop))
 }
 
 /// Write a file in which the spans of these processes are moved.

@@ -13,10 +13,14 @@ const LATEST_US: i64 = 4_000_000_000_000_000;
 pub(crate) const MARK: &str = "flocktime.moved_by_ns";
 
 // The kinds of spans.
+/// A span that waits for messages.
+pub(crate) const RECEIVER: u8 = 1;
 pub(crate) const SERVER: u8 = 2;
 pub(crate) const CLIENT: u8 = 3;
 pub(crate) const PRODUCER: u8 = 4;
 pub(crate) const CONSUMER: u8 = 5;
+/// A link of a consumer. It is a copy of the consumer, with the trace of the linked span, and with that span as its parent.
+pub const LINK: u8 = 6;
 
 /// A report about one operation. Times are in microseconds since 1970.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -39,7 +43,7 @@ pub struct Span {
     pub process: u32,
     /// The number of the service that it calls; 0 if it does not say so.
     pub called: u32,
-    /// The number of its kind, from 0 to 5.
+    /// The number of its kind, from 0 to 6.
     pub kind: u8,
     /// Whether a client got an answer.
     pub answered: bool,
@@ -51,7 +55,11 @@ pub struct Span {
 
 /// The kind of a span by its name, too: a consumer that waits for a message starts before that is sent, as no other one does.
 pub fn kind_of(kind: u8, name: &str) -> u8 {
-    if kind == CONSUMER && name.split_whitespace().any(|word| word == "receive") { 0 } else { kind }
+    if kind == CONSUMER && name.split_whitespace().any(|word| matches!(word, "receive" | "poll")) {
+        RECEIVER
+    } else {
+        kind
+    }
 }
 
 /// The hash of a name and of events with their times, which distinguishes reports about one span.
@@ -107,7 +115,8 @@ pub(crate) struct Written<'a> {
     #[serde(borrow)]
     events: Vec<Event<'a>>,
     status: Status,
-    _links: Option<IgnoredAny>,
+    #[serde(borrow)]
+    links: Option<Vec<Link<'a>>>,
     _trace_state: Option<IgnoredAny>,
     _flags: Option<IgnoredAny>,
     _dropped_attributes_count: Option<IgnoredAny>,
@@ -121,6 +130,13 @@ pub(crate) struct Attribute<'a> {
     pub(crate) key: &'a str,
     #[serde(borrow)]
     value: &'a RawValue,
+}
+
+#[derive(Deserialize)]
+#[serde(rename_all = "camelCase")]
+struct Link<'a> {
+    trace_id: &'a str,
+    span_id: &'a str,
 }
 
 /// A list that is written, if only as `null`. Without this, that would be the same as a missing one.
@@ -162,6 +178,17 @@ impl<'a> Written<'a> {
             .chain(self.events.iter().map(|event| event.time_unix_nano))
     }
 
+    /// Adds the links of this span, if it is a consumer. A link to its parent or to itself says nothing new. `None` if one is unusual.
+    pub(crate) fn add_links(&self, span: Span, found: &mut Vec<Span>) -> Option<()> {
+        for link in self.links.iter().flatten().filter(|_| matches!(span.kind, RECEIVER | CONSUMER)) {
+            let (trace, parent) = (trace_id(link.trace_id)?, hex(link.span_id)?);
+            if trace != (0, 0) && ![0, span.parent, span.id].contains(&parent) {
+                found.push(Span { trace, parent, kind: LINK, ..span });
+            }
+        }
+        Some(())
+    }
+
     /// The span without what follows from its resource, and its traits: the number of its kind, the code of its status, and the
     /// attributes that matter for this kind, separated by zeros. `None` if anything is unusual.
     pub(crate) fn read(&self, matters: impl Fn(&str, u32) -> bool) -> Option<(Span, String)> {
@@ -190,7 +217,7 @@ impl<'a> Written<'a> {
         }
         let name = if self.name.is_empty() { "(unnamed)" } else { &self.name }; // as in `span_fields.py`
         let span = Span {
-            trace: (hex(self.trace_id.get(..16)?)?, hex(&self.trace_id[16..])?),
+            trace: trace_id(self.trace_id)?,
             id: hex(self.span_id)?,
             parent: if self.parent_span_id.is_empty() { 0 } else { hex(self.parent_span_id)? },
             start_us,
@@ -215,6 +242,11 @@ pub(crate) fn nanoseconds(digits: &str) -> Option<i64> {
 fn without_path(text: &str) -> &str {
     let host = text.find("://").map_or(text.len(), |at| at + 3);
     text[host..].find(['/', '?', '#']).map_or(text, |end| &text[..host + end])
+}
+
+/// Both halves of 32 hexadecimal digits.
+fn trace_id(digits: &str) -> Option<(u64, u64)> {
+    Some((hex(digits.get(..16)?)?, hex(&digits[16..])?))
 }
 
 /// The number of 16 hexadecimal digits.

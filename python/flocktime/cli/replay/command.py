@@ -11,11 +11,13 @@ from typing import Final
 
 from flocktime.cli.console import CommandError
 from flocktime.cli.replay.report import Outcome, as_json, show, write_merged
-from flocktime.cli.trace_options import NOTHING_COMPARED, add_limits, input_file, limits, may_be_lines, reading_progress
-from flocktime.replay import LogError, ReplayResult, read_logs
+from flocktime.cli.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits
+from flocktime.replay import Limits, LogError, ReplayResult, read_logs
+from flocktime.replay._reading import is_long, read_traces
 from flocktime.replay._summary import summarise
 from flocktime.replay.formats._otlp_lines import Unsuited
 from flocktime.replay.formats.shiviz import compile_pattern
+from flocktime.replay.formats.text import files_of, name_of
 from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
@@ -32,7 +34,7 @@ MAX_FILES: Final = 65_535  # two bytes of a node id distinguish the files
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    what = "traces as JSON, or a log with vector clocks; -: standard input"
+    what = "traces as JSON, a log with vector clocks, or a folder that is one recording; -: standard input"
     parser.add_argument("files", nargs="*", type=input_file, metavar="FILE", help=what)
     parser.add_argument("--sample", action="store_true", help="judge traces of a shop that come with flocktime")
     parser.add_argument("--output", type=Path, metavar="FILE", help="write the events in causal order, as JSON Lines")
@@ -59,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
     if options.sample:
         options.files.append(SAMPLE)
     _check_files(options)
-    with reading_progress(options) as on_read:
+    with inputs(options) as on_read:
         outcomes = _outcomes(options, on_read)
     exit_codes = {0}
     for _, result in outcomes:
@@ -70,7 +72,7 @@ def run(options: argparse.Namespace) -> int:
             exit_codes.add(1)
         elif not result.diagnosis.compared:
             exit_codes.add(NOTHING_COMPARED)
-    if options.output is not None:
+    if options.output is not None and any(isinstance(result, ReplayResult) for _, result in outcomes):
         try:
             write_merged(outcomes, options.output)
         except OSError as error:
@@ -87,11 +89,11 @@ def run(options: argparse.Namespace) -> int:
 def _check_files(options: argparse.Namespace) -> None:
     if not options.files:
         raise CommandError("name a FILE, or try --sample")
-    if len(options.files) > MAX_FILES:
-        raise CommandError(f"at most {MAX_FILES} files at once, got {len(options.files)}")
+    if (count := len(files_of(options.files))) > MAX_FILES:
+        raise CommandError(f"at most {MAX_FILES} files at once, got {count}")
     if options.output is None:
         return
-    for path in options.files:
+    for path in map(Path, files_of(options.files)):
         with suppress(OSError):  # one of them does not exist
             if path.samefile(options.output):
                 raise CommandError(f"--output {options.output} would overwrite the input {path}")
@@ -100,19 +102,12 @@ def _check_files(options: argparse.Namespace) -> None:
 def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> list[Outcome]:
     from flocktime.replay import replay  # late, so that tests can give it faulty clocks
 
-    most = limits(options)
-    if options.pattern is None and options.output is None and may_be_lines(options):
-        with suppress(Unsuited, OSError):  # then the usual reader says what is wrong
-            try:
-                summaries = summarise(options.files, on_read)
-            except LogError as error:
-                if len(options.files) > 1:  # they may be several recordings, each within the limit
-                    raise Unsuited from error
-                return [([str(options.files[0])], error)]
-            is_long = sum(summary.events for _, summary in summaries) > most.max_events
-            if is_long or not options.json:  # JSON has timestamps, as far as there are limits
-                return [*summaries]
-    recordings = read_logs(options.files, pattern=options.pattern, limits=most, on_read=on_read)
+    summaries: list[Outcome] = []
+    if options.pattern is None and options.output is None:
+        summaries = read_traces(options.files, limits(options), lambda: _summaries(options, on_read), list)
+    summarised = {file for files, _ in summaries for file in files}
+    rest = [path for path in options.files if name_of(files_of([path])[0]) not in summarised]
+    recordings = read_logs(rest, pattern=options.pattern, limits=limits(options), on_read=on_read)
     outcomes: list[Outcome] = []
     for number, (files, recording) in enumerate(recordings, 1):
         try:
@@ -121,4 +116,17 @@ def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> 
             outcomes.append((files, replay(recording, number=number)))
         except LogError as error:
             outcomes.append((files, error))
-    return outcomes
+    order = {name_of(file): number for number, file in enumerate(files_of(options.files))}
+    return sorted(summaries + outcomes, key=lambda outcome: order[outcome[0][0]])
+
+
+def _summaries(options: argparse.Namespace, on_read: Callable[[int], object]) -> list[Outcome]:
+    """The long recordings, by the fast path. Within the limits, JSON has timestamps, which only the fallback finds."""
+    try:
+        summaries = summarise(options.files, on_read, is_long)
+    except LogError as error:
+        if len(options.files) > 1:  # they may be several recordings, each within the limit
+            raise Unsuited from error
+        return [(list(map(name_of, files_of(options.files))), error)]
+    is_beyond_limits = sum(summary.events for _, summary in summaries) > Limits().max_events
+    return [*summaries] if is_beyond_limits or not options.json else []

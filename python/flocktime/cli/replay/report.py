@@ -16,6 +16,7 @@ from pathlib import Path
 from typing import Any, Final
 
 from flocktime._common.former import add_keys
+from flocktime.cli.trace_options import complete_file
 from flocktime.replay import LogError, ReplayResult, Suspect
 from flocktime.replay._skew.suspects import milliseconds
 from flocktime.replay._summary import Summary
@@ -173,7 +174,7 @@ def _suspect(suspect: Suspect) -> dict[str, Any]:
 def write_merged(outcomes: list[Outcome], path: Path) -> None:
     """Write the events of all files in the order of their timestamps, one JSON object a line."""
     ordered = [result.ordered() for _, result in outcomes if isinstance(result, ReplayResult)]
-    with path.open("w", encoding="utf-8", newline="\n") as file:
+    with complete_file(path) as write:
         for timestamp, event in merge(*ordered, key=itemgetter(0)):
             wall = None if event.wall_us is None else _EPOCH + timedelta(microseconds=event.wall_us)
             row = {
@@ -184,4 +185,4 @@ def write_merged(outcomes: list[Outcome], path: Path) -> None:
                 "file": event.file,
                 "line": event.line,
             }
-            file.write(json.dumps(add_keys("replay --output", row)) + "\n")
+            write(json.dumps(add_keys("replay --output", row)).encode() + b"\n")

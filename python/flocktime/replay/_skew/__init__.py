@@ -1,1 +1,21 @@
-"""Which clock is wrong, and by how much."""
+"""Which clock is wrong, and by how much, from the order of causes and effects alone.
+
+**The model.** A clock belongs to a machine. It has an offset from the true time, which may drift, and may jump when the clock is
+set. So its correction is a list of ``Segment`` objects, each a straight line.
+
+**The evidence** (``evidence.py``). A call has two apparent latencies: that of the request, from the start of the client to the
+start of the server, and that of the response, from the end of the server to the end of the client. Real latencies are not
+negative. So the server's clock is ahead by at most the request latency, and behind by at most the response latency. A message
+has a request only. Requests are proof. Responses are not: servers close spans late, and clients give up without an error.
+
+**The search** has five steps:
+
+1. ``clocks_of`` groups the processes by machine.
+2. ``fits.py`` finds the correction of one clock against clocks that are known. Its constants are the thresholds, with reasons.
+3. ``clocks.py`` takes one clock after the other as right, places all others, and keeps the placements with the fewest
+corrections. 4. ``offsets.py`` withdraws corrections that have an equally good rival, or too little support. 5. ``decision.py``
+is stricter with a single trace, and lets ``order.py`` check the result against every call of the recording.
+
+``suspects.py`` puts the result of step 4 into words for ``replay``. Where that step does not decide, it may still name both
+clocks of the pair with most inversions, although ``deskew`` moves neither.
+"""

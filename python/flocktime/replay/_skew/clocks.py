@@ -25,6 +25,9 @@ CALLS_PER_CLOCK: Final = 1024
 #: So many clocks are taken as right, one after the other, to find out which of them are.
 MAX_PLACEMENTS: Final = 8
 
+#: Begins the note on which of two clocks counts as right.
+ASSUMPTION: Final = "this assumes that"
+
 #: The corrections of clocks by their names; none for those that are right.
 Placed: TypeAlias = dict[str, list[Segment]]
 
@@ -94,24 +97,22 @@ class Clocks:
         outgoing.sort(key=itemgetter(0))
         return incoming, outgoing
 
-    def placed(self, right: str, most: float = inf) -> Placed:
-        """The corrections of all clocks that can be compared with one that is right; nothing if there are too many."""
+    def placed(self, right: set[str], most: float = inf) -> Placed:
+        """The corrections of all clocks that can be compared with those that are right; nothing if there are too many."""
         known: Placed = {}
-        near = [(0, 0, right)]
+        near = [(-inf, 0, clock) for clock in sorted(right)]
         count = 0
         while near:
             *_, clock = heappop(near)
             if clock not in known:
-                known[clock] = fits.fitted(*self.seen(clock, known))
+                known[clock] = [] if clock in right else fits.fitted(*self.seen(clock, known))
                 count += bool(known[clock])
                 if count > most:
                     return {}
                 for partner in self.partners[clock] - known.keys():
                     answered, partners = (len(each[partner] & known.keys()) for each in (self.answered, self.partners))
                     heappush(near, (-answered, -partners, partner))
-        for clock in [
-            clock for clock, segments in known.items() if segments
-        ]:  # once more, now that all others are known
+        for clock in corrected(known):  # once more, now that all others are known
             known[clock] = fits.fitted(*self.seen(clock, known))
         return known
 
@@ -164,14 +165,14 @@ class Clocks:
         def weight(clock: str) -> tuple[int, int, str]:
             return len(self.answered[clock]), self.roots[clock], clock
 
-        found = [self.placed(max(clocks, key=weight))]
+        found = [self.placed({max(clocks, key=weight)})]
         left = set(corrected(found[0]))
         most = 2 * len(left) + 1
         for _ in range(MAX_PLACEMENTS):
             if not left:
                 break
             right = max(left, key=weight)
-            placed = self.placed(right, most)
+            placed = self.placed({right}, most)
             left -= {right, *(placed.keys() - corrected(placed).keys())}
             if placed:
                 found.append(placed)
@@ -205,20 +206,30 @@ class Clocks:
         if len(placed) == 2 and wrong:
             (right,) = placed.keys() - wrong
             why = ", which starts more traces" if self.roots[right] > self.roots[wrong[0]] else ""
-            yield f"this assumes that {right} is right{why}: otherwise use --reference {wrong[0]}"
+            yield f"{ASSUMPTION} {right} is right{why}: otherwise use --reference {wrong[0]}"
 
 
 def clocks_of(evidence: Evidence) -> dict[str, str]:
     """The clock of each process, by the name of the first one that reads it.
 
-    If two processes of a host contradict each other, the name of the host is wrong, and each has a clock of its own.
+    If a process gets requests before another one of its host has sent them, the name of the host is wrong, and each process has
+    a clock of its own. Late responses and messages do not show that: a worker may start late, and a consumer may wait.
     """
     names = {process: "" for pair in evidence.edges for process in pair}
     names |= {process: counters.clock for process, counters in evidence.processes.items()}
     for (a, b), edges in evidence.edges.items():
-        if names[a] and names[a] == names[b]:
-            both = {process: evidence.processes[process] for process in (a, b)}
-            if fits.fitted(*Clocks(Evidence(both, {(a, b): edges}), {a: a, b: b}).seen(b, {a: []})):
-                names.update({process: "" for process, name in names.items() if name == names[a]})
+        if names[a] and names[a] == names[b] and _has_early_requests(evidence, a, b, edges):
+            names.update({process: "" for process, name in names.items() if name == names[a]})
     first: dict[str, str] = {}
     return {process: first.setdefault(name, process) if name else process for process, name in names.items()}
+
+
+def _has_early_requests(evidence: Evidence, client: str, server: str, edges: dict[Sampled, int]) -> bool:
+    """Whether the calls that were answered show that the clock of a server is behind that of its client."""
+    calls = {edge: hashed for edge, hashed in sampled(edges).items() if edge[2] is not None}
+    least_ns = -fits.REQUEST_TOLERANCE_NS - evidence.processes[server].early_ns
+    if sum(request_ns < least_ns for _, request_ns, _ in calls) < MIN_CALLS:
+        return False
+    both = {process: evidence.processes[process] for process in (client, server)}
+    clocks = Clocks(Evidence(both, {(client, server): calls}), {client: client, server: server})
+    return bool(fits.fitted(*clocks.seen(server, {client: []})))

@@ -68,6 +68,8 @@ class Process:
         instants: number of spans that end when they start.
         short: number of other spans that last less than 10 ms.
         unit_ns: the unit of its clock, if the log says so.
+        node: its node of Kubernetes, if that is known.
+        aliases: its service, host and machine, by which a reference may name it.
     """
 
     clock: str = ""
@@ -79,6 +81,8 @@ class Process:
     instants: int = 0
     short: int = 0
     unit_ns: int = 1
+    node: str = ""
+    aliases: tuple[str, ...] = ()
 
     @property
     def counts(self) -> list[int]:

@@ -35,7 +35,8 @@ RESPONSE_TOLERANCE_NS: Final = 3_000_000
 CLUSTER_NS: Final = 1_000_000
 #: Answers that may be wrong by so much do not show that a clock has changed.
 MAX_SCATTER_NS: Final = 15_000_000
-#: Most ranges are narrower. In a wider one, a clock moves to this distance from the end that is nearer to zero.
+#: Most ranges are narrower. If a range is wider than its distance from zero, a clock moves only this far into it: then the
+#: asymmetry may be a queue or a streamed response.
 WIDE_RANGE_NS: Final = 2_000_000
 #: A server may stand still for almost this long, in nanoseconds.
 MAX_STALL_NS: Final = 1_000_000_000
@@ -101,11 +102,17 @@ class _Range(NamedTuple):
 
     @property
     def middle(self) -> float:
-        """The most probable offset: none if that is possible, and not much more than necessary if the range is wide."""
+        """The most probable offset: none if that is possible, else the middle, or little more than necessary in a vague range."""
         if self.least <= 0 <= self.most:
             return 0
-        half = min(self.high - self.low, 2 * WIDE_RANGE_NS) / 2
+        half = _half(self.low, self.high)
         return self.low + half if self.least > 0 else self.high - half
+
+
+def _half(low: float, high: float) -> float:
+    """How far a clock moves into a range, from the end that is nearer to zero."""
+    width = high - low
+    return width / 2 if width < min(abs(low), abs(high)) else min(width / 2, WIDE_RANGE_NS)
 
 
 class _Line(NamedTuple):
@@ -382,8 +389,7 @@ def _segment(line: _Line, since_ns: float, until_ns: float) -> Segment:
 
 def uncertainty(segment: Segment) -> float:
     """By how much a correction may be wrong, in nanoseconds: see ``_Range.middle``."""
-    width = segment.at_most_ns - segment.at_least_ns
-    return width - min(width, 2 * WIDE_RANGE_NS) / 2
+    return segment.at_most_ns - segment.at_least_ns - _half(segment.at_least_ns, segment.at_most_ns)
 
 
 def correction(segments: Iterable[Segment], ns: float) -> int:

@@ -30,12 +30,16 @@ class Offsets:
         notes: what was found but not decided, and what was assumed.
         doubtful: the segments of processes whose clock may be wrong, but the evidence does not decide.
         traces: by process and trace, the times of its edges near a change, and how badly each segment fits to them.
+        calls: the number of calls and messages between processes.
+        out_of_order: how many of them are out of order, before and after the correction.
     """
 
     moves: dict[str, list[Segment]] = field(default_factory=dict)
     notes: list[str] = field(default_factory=list)
     doubtful: dict[str, list[Segment]] = field(default_factory=dict)
     traces: dict[tuple[str, str], dict[int, list[int]]] = field(default_factory=dict)
+    calls: int = 0
+    out_of_order: tuple[int, int] = (0, 0)
 
     @property
     def was_set(self) -> bool:
@@ -66,6 +70,8 @@ class Offsets:
         segments = self.moves.get(process)
         if not segments:
             return 0
+        if len(segments) == 1:
+            return segments[0].at(start_ns)
         times = self.traces.get((process, trace), {})
         costs = times[min(times, key=lambda at_ns: abs(at_ns - start_ns))] if times else [0] * len(segments)
 
@@ -90,7 +96,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
 
     Args:
         evidence: what a recording says about its clocks.
-        reference: a process, or the name of its clock, that is right. Otherwise most clocks are.
+        reference: a process, service, host or node whose clocks are right. Otherwise most clocks are.
 
     Raises:
         ValueError: the recording has no such reference.
@@ -104,21 +110,21 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     -39950000
     """
     clock_of = clocks_of(evidence)
-    reference = None if reference is None else clock_of[_reader(evidence, reference)]
+    right = set() if reference is None else {clock_of[process] for process in _named(evidence, reference)}
     clocks = Clocks(evidence, clock_of)
     found = Offsets()
     left = set(clocks.partners)
     while left:
-        placed, *rivals = [clocks.placed(reference)] if reference in left else clocks.solutions(left)
+        placed, *rivals = [clocks.placed(right)] if right & left else clocks.solutions(left)
         left -= placed.keys()
         group = _Group(clocks, placed, found.notes)
         for rival in rivals:
             group.doubt_where_it_differs(rival)
-        if reference not in placed and len(placed) > 2:
+        if right.isdisjoint(placed) and len(placed) > 2:
             group.doubt_large_minorities()
         group.doubt_weak_corrections()
         doubtful = group.doubtful
-        if not doubtful and reference not in placed:
+        if not doubtful and right.isdisjoint(placed):
             found.notes += clocks.assumption(placed)
         placed = clocks.centred(placed)
         for process, clock in clock_of.items():
@@ -152,7 +158,7 @@ class _Group:
         """Many clocks that are wrong by the same time may be right, and all others wrong."""
         wrong = self._wrong
         for clock in sorted(wrong.keys() - self.doubtful.keys()):
-            same = {other: segments for other, segments in wrong.items() if _is_same(wrong[clock], segments)}
+            same = {other: segments for other, segments in wrong.items() if is_same(wrong[clock], segments)}
             if self._clocks.may_be_right(same, self._placed) and clock not in self.doubtful:
                 self._notes += _notes(same, "the others")
                 self.doubtful |= wrong  # all other corrections depend on which group is right
@@ -177,16 +183,16 @@ class _Group:
             unchecked |= clocks.partners[clock] & wrong.keys() - self.doubtful.keys()  # this was evidence against them
 
 
-def _reader(evidence: Evidence, name: str) -> str:
-    """The first process that has this name, or whose clock has it. Raises ``ValueError`` if there is none."""
-    for process, counters in evidence.processes.items():
-        if name in (process, counters.clock):
-            return process
-    names = {each for process, counters in evidence.processes.items() for each in (process, counters.clock)}
+def _named(evidence: Evidence, name: str) -> list[str]:
+    """The processes that have this name, or whose service, host or node has it. Raises ``ValueError`` if there are none."""
+    known = {process: (process, each.clock, *each.aliases) for process, each in evidence.processes.items()}
+    if found := [process for process, names in known.items() if name and name in names]:
+        return found
+    names = {each for names in known.values() for each in names}
     raise ValueError(f"no process or clock of the recording has the name {name!r}{similar(name, names)}")
 
 
-def _is_same(one: list[Segment], other: list[Segment]) -> bool:
+def is_same(one: list[Segment], other: list[Segment]) -> bool:
     """Whether two clocks may be wrong by the same time, which does not change."""
     both = [*one, *other]
     gap_ns = max(segment.at_least_ns for segment in both) - min(segment.at_most_ns for segment in both)

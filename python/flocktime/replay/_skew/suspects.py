@@ -60,6 +60,7 @@ class Suspect:
         at_most_us: upper bound; ``None`` if no edge runs in the other direction.
         only_responses: all evidence comes from responses. Some servers end their span after the answer was sent, which
             looks the same.
+        node: the node of Kubernetes whose clock it reads; empty if that is not known.
     """
 
     process: str
@@ -69,6 +70,7 @@ class Suspect:
     at_least_us: int
     at_most_us: int | None
     only_responses: bool
+    node: str = ""
 
     def amount(self) -> str:
         """By how much it is wrong, in words."""
@@ -212,14 +214,18 @@ def _name_suspects(
     sides = [_suspect(worst.effect, False, offsets), _suspect(worst.cause, True, offsets)]
     largest = found.largest = max(sides, key=lambda suspect: suspect.explained)
     solved = solve(evidence)
-    is_pair = _count_clocks(offsets, evidence) <= 2
+    clocks = _count_clocks(offsets, evidence)
+    is_pair = clocks <= 2
     moves = solved.moves or (solved.doubtful if is_pair or _are_rivals(solved.doubtful) else {})
     if not is_pair:
         found.suspects = _moved_suspects(moves, offsets, wrong)
     found.is_either = not solved.moves and len(found.suspects) == 2
-    is_evident = moves or not (solved.doubtful or largest.only_responses)  # one late answer proves nothing
+    # One late answer proves nothing, and the processes of one machine have the same clock.
+    is_evident = moves or not (solved.doubtful or largest.only_responses or clocks == 1)
     if not found.suspects and is_evident and 2 * largest.explained > found.between:
         found.suspects, found.is_either = sides, True
+    nodes = {process: counters.node for process, counters in evidence.processes.items()}
+    found.suspects = [replace(suspect, node=nodes.get(suspect.process, "")) for suspect in found.suspects]
     is_mixed = any(0 < edges.responses < edges.edges for edges in wrong.values())  # other messages were in time
     found.is_late = is_mixed and not (solved.moves or solved.doubtful)
 
@@ -284,7 +290,8 @@ def _may_be_time_zone(suspect: Suspect) -> bool:
 
 
 def _claim(suspect: Suspect) -> str:
-    return f"{suspect.process} is {'ahead of' if suspect.ahead else 'behind'} {suspect.partner}"
+    node = f" on {suspect.node}" if suspect.node else ""
+    return f"{suspect.process}{node} is {'ahead of' if suspect.ahead else 'behind'} {suspect.partner}"
 
 
 def _inversions(count: int) -> str:

@@ -7,16 +7,16 @@ from __future__ import annotations
 
 from collections import defaultdict
 from collections.abc import Iterable, Sequence
-from pathlib import Path
 from typing import Final, NamedTuple
 
 from flocktime._backend import read_calls
-from flocktime.replay.formats._otlp_lines import DIVIDED, Lines, Unsuited
+from flocktime.replay.formats._otlp_lines import DIVIDED, Lines
 from flocktime.replay.formats.span_fields import TRAITS_OF_CLIENTS
-from flocktime.replay.formats.text import OnRead
+from flocktime.replay.formats.text import FilePath, OnRead
 from flocktime.replay.spans import Span, SpanKey, distinct_reports
 
 UNNAMED: Final = "(unnamed)"
+_NO_NAMESPACE: Final = "(none)"
 
 
 class Call(NamedTuple):
@@ -27,6 +27,26 @@ class Call(NamedTuple):
     start_us: int
     end_us: int
     inner: list[Call]  #: the calls that the service has made to answer it: one of the lists of ``calls_by_request``
+
+
+class ServiceNames:
+    """Keeps services of the same name apart. The namespace is part of a name only if the service is in several."""
+
+    def __init__(self) -> None:
+        self._first: dict[str, str] = {}
+        self._shown: dict[str, str] = {}
+
+    def of(self, span: Span) -> str:
+        """The name of a span's service while traces are read. In the first namespace, that is the plain name."""
+        first = self._first.setdefault(span.service, span.namespace)
+        if span.namespace == first:
+            return span.service
+        self._shown[span.service] = f"{first or _NO_NAMESPACE}/{span.service}"
+        return f"{span.namespace or _NO_NAMESPACE}/{span.service}"
+
+    def shown(self, name: str) -> str:
+        """The name in reports, after all traces were read."""
+        return self._shown.get(name, name)
 
 
 def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
@@ -103,16 +123,16 @@ class _Requests:
         return trace, top, service
 
 
-def calls_in_lines(paths: Sequence[Path], on_read: OnRead | None = None) -> tuple[list[list[Call]], list[str]]:
+def calls_in_lines(
+    paths: Sequence[FilePath], on_read: OnRead | None = None, names: ServiceNames | None = None
+) -> tuple[list[list[Call]], list[str]]:
     """The calls that each request has made, and remarks, from files of OTLP lines, however large they are.
 
     Raises:
-        Unsuited: the files must be read in the usual way.
+        Unsuited: the files need the fallback.
         OSError: a file cannot be read.
     """
-    if not paths:
-        raise Unsuited
-    lines = _CallLines(paths, on_read)
+    lines = _CallLines(paths, on_read, names or ServiceNames())
     _, divided = read_calls(lines, len(paths))
     notes = [f"{divided} {DIVIDED}"] if divided else []
     return [calls for calls in (*lines.requests.values(), *lines.odd) if calls], lines.notes() + notes
@@ -123,14 +143,15 @@ class _CallLines(Lines):
 
     attributes_of_clients = TRAITS_OF_CLIENTS
 
-    def __init__(self, paths: Sequence[Path], on_read: OnRead | None = None) -> None:
+    def __init__(self, paths: Sequence[FilePath], on_read: OnRead | None, names: ServiceNames) -> None:
         super().__init__(paths, on_read)
+        self._services = names
         self.requests: defaultdict[int, list[Call]] = defaultdict(list)
         self.odd: list[list[Call]] = []
         self.on_trace = self._add_trace
 
     def name(self, span: Span) -> str:
-        return span.service
+        return self._services.of(span)
 
     def _add_trace(self, spans: list[Span]) -> None:
         names = list(self.names)

@@ -9,13 +9,14 @@ from __future__ import annotations
 import os
 from collections import Counter, defaultdict
 from collections.abc import Iterable, Iterator, Sequence
-from typing import TypeAlias
+from itertools import pairwise
+from typing import Final, TypeAlias
 
 from flocktime._common.former import keep_names
 from flocktime.replay import spans
 from flocktime.replay.formats import _vector_clocks, json_spans, shiviz, unsupported
 from flocktime.replay.formats._vector_clocks import Entry
-from flocktime.replay.formats.text import OnRead, Text
+from flocktime.replay.formats.text import FilePath, OnRead, Text, files_of, name_of
 from flocktime.replay.recording import Contents, Limits, LogError, Recording
 from flocktime.replay.spans import Span, distinct_reports
 
@@ -24,12 +25,14 @@ __all__ = ["joined", "read_log", "read_logs", "read_spans"]
 Source: TypeAlias = "str | os.PathLike[str] | Iterable[str]"
 File: TypeAlias = "Contents[Span] | Contents[Entry]"
 
+_DAY_US: Final = 86_400_000_000
+
 
 def read_log(source: Source, *others: Source, pattern: str | None = None, limits: Limits | None = None) -> Recording:
     """Read one recording: spans as JSON (OTLP, Jaeger, Zipkin), or a log with vector clocks.
 
     Args:
-        source: the path of a file, or the lines of a log, such as a list or an open text file.
+        source: the path of a file or of a folder, or the lines of a log, such as a list or an open text file.
         others: the other files of the recording, if every process has one of its own: ``read_log(*paths)``.
         pattern: a regular expression with the groups ``host``, ``clock``, ``event`` and optionally ``date``. It
             describes a log with vector clocks whose layout is not recognised.
@@ -44,19 +47,23 @@ def read_log(source: Source, *others: Source, pattern: str | None = None, limits
     ['sends', 'receives']
     """
     limits = limits or Limits()
-    return _recording([_contents(source, pattern, limits) for source in (source, *others)], limits)
+    sources: list[Source] = []
+    for each in (source, *others):
+        sources += files_of([each]) if isinstance(each, str | os.PathLike) else [each]
+    return _recording([_contents(each, pattern, limits) for each in sources], limits)
 
 
 def read_logs(
-    paths: Sequence[str | os.PathLike[str]],
+    paths: Sequence[FilePath],
     *,
     pattern: str | None = None,
     limits: Limits | None = None,
     on_read: OnRead | None = None,
 ) -> list[tuple[list[str], Recording | LogError]]:
-    """Read several files, of one recording or of many.
+    """Read several files or folders, of one recording or of many.
 
-    Files belong together if they have spans of the same trace, or if one lacks events that the clocks of another name.
+    Files belong together if they are in one of the folders, if they have spans of the same trace, if each has a single trace of
+    the same system and day, or if one lacks events that the clocks of another name.
     ``on_read`` is called with the number of bytes of each piece that was read, to show progress.
 
     Returns:
@@ -65,24 +72,28 @@ def read_logs(
     limits = limits or Limits()
     files: list[File] = []
     results: list[tuple[list[str], Recording | LogError]] = []
+    together: list[tuple[int, int]] = []
     for path in paths:
-        try:
-            files.append(_contents(path, pattern, limits, on_read))
-        except LogError as error:
-            results.append(([os.fspath(path)], error))
-    for numbers in joined(len(files), _parts(files)):
+        first = len(files)
+        for file in files_of([path]):
+            try:
+                files.append(_contents(file, pattern, limits, on_read))
+            except LogError as error:
+                results.append(([name_of(file)], error))
+        together += pairwise(range(first, len(files)))
+    for numbers in joined(len(files), [*together, *_parts(files), *_single_traces(files, limits)]):
         group = [files[number] for number in numbers]
         names = [contents.file for contents in group]
         try:
             results.append((names, _recording(group, limits)))
         except LogError as error:
             results.append((names, error))
-    order = {os.fspath(path): number for number, path in enumerate(paths)}
+    order = {name_of(file): number for number, file in enumerate(files_of(paths))}
     return sorted(results, key=lambda result: order[result[0][0]])
 
 
 def read_spans(
-    paths: Sequence[str | os.PathLike[str]], *, limits: Limits | None = None, on_read: OnRead | None = None
+    paths: Sequence[FilePath], *, limits: Limits | None = None, on_read: OnRead | None = None
 ) -> tuple[list[Span], list[str], list[LogError]]:
     """Read the spans of several files, without repetitions. ``on_read`` is that of ``read_logs``.
 
@@ -94,7 +105,7 @@ def read_spans(
     notes: list[str] = []
     errors: list[LogError] = []
     events = 0
-    for path in paths:
+    for path in files_of(paths):
         try:
             contents = _contents(path, None, limits, on_read)
             spans = [each for each in contents.found if isinstance(each, Span)]
@@ -114,7 +125,7 @@ def read_spans(
 
 def _contents(source: Source, pattern: str | None, limits: Limits, on_read: OnRead | None = None) -> File:
     """The contents of one file."""
-    file = os.fspath(source) if isinstance(source, str | os.PathLike) else ""
+    file = name_of(source) if isinstance(source, str | os.PathLike) else ""
     try:
         text = Text(source, limits, on_read)
         contents = _read(text, pattern, limits)
@@ -170,6 +181,25 @@ def _parts(files: Sequence[File]) -> Iterator[tuple[int, int]]:
             del offering[part][1:]  # they are one group now
 
 
+def _single_traces(files: Sequence[File], limits: Limits) -> list[tuple[int, int]]:
+    """The positions of files that have one trace each, of the same day and with a service in common, as pairs.
+
+    Viewers download traces like this.
+    """
+    by_service: dict[str, list[tuple[int, int]]] = defaultdict(list)
+    events = 0
+    for number, contents in enumerate(files):
+        spans = [each for each in contents.found if isinstance(each, Span) and each.start_us is not None]
+        if len(spans) > 1 and len({span.trace[-16:] for span in spans}) == 1:
+            events += contents.events
+            for service in {span.service for span in spans}:
+                by_service[service].append((spans[0].start_us or 0, number))
+    if events > limits.max_events:  # each alone may still be judged
+        return []
+    successive = (pair for starts in by_service.values() for pair in pairwise(sorted(starts)))
+    return [(one, other) for (one_us, one), (other_us, other) in successive if other_us - one_us <= _DAY_US]
+
+
 def joined(count: int, pairs: Iterable[tuple[int, int]]) -> list[list[int]]:
     """The numbers below ``count`` in groups, which these pairs connect."""
     leaders = list(range(count))
@@ -193,7 +223,8 @@ def _links(contents: File) -> tuple[set[str], set[str]]:
     A log with vector clocks wants the processes whose events it lacks. It offers its own, unless it is complete and has
     several: then it is a recording of its own.
     """
-    traces = {span.trace[-16:] for span in contents.found if isinstance(span, Span)}
+    spans = [span for span in contents.found if isinstance(span, Span)]
+    traces = {trace[-16:] for span in spans for trace, _ in (span.key, *span.links)}
     if traces:
         return traces, traces
     entries = [entry for entry in contents.found if isinstance(entry, Entry)]

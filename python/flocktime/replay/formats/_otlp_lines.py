@@ -9,13 +9,13 @@ from __future__ import annotations
 import json
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
-from pathlib import Path
-from typing import Any, ClassVar, Final, TypeAlias
+from functools import cached_property
+from typing import Any, ClassVar, Final, NamedTuple
 
 from flocktime.replay.formats.json_documents import documents
 from flocktime.replay.formats.json_spans import Documents
 from flocktime.replay.formats.span_fields import NUMBERED_KINDS, TRAITS, SpanReader, without_unused_tags
-from flocktime.replay.formats.text import OnRead, Text, contents
+from flocktime.replay.formats.text import FilePath, OnRead, Text, contents, name_of
 from flocktime.replay.recording import Limits, LogError
 from flocktime.replay.spans import Span
 
@@ -25,8 +25,8 @@ __all__ = ["Lines", "Unsuited"]
 PIECE: Final = 1 << 19
 #: A longer line is no request of a collector.
 MAX_LINE: Final = 64 << 20
-#: Files with odd lines are read in the usual way if they are not larger. That has a limit of events, which these do not reach.
-SMALL: Final = 16 << 20
+#: Files with odd lines go to the fallback if their text is not longer. That has a limit of events, which these do not reach.
+SMALL: Final = 8 << 20
 #: A file that begins with more lines without spans is something else.
 LEADING: Final = 1_000
 
@@ -36,12 +36,44 @@ DIVIDED: Final = "trace(s) extend over too much of the log, and were judged in p
 #: A span that has only what is added to it.
 _SPAN: Final = {"traceId": "1", "spanId": "1", "startTimeUnixNano": 1000}
 
-#: Trace id, id, parent, start, end, name, events, process, the service that it calls, kind, whether it was answered, and moved.
-Row: TypeAlias = tuple[tuple[int, int], int, int, int, int, Any, Any, int, int, int, bool, bool]
+#: The kinds that only the compiled core has: a span that waits for messages, and a link of a consumer.
+_RECEIVER: Final = 1
+_LINK: Final = 6
+
+
+class Row(NamedTuple):
+    """A span as the compiled core takes it and hands it back: see ``Span`` there.
+
+    It hands back the hash of name and events instead of ``name``, and the number of ``events``.
+    """
+
+    trace: tuple[int, int]
+    id: int
+    parent: int
+    start_us: int
+    end_us: int
+    name: Any
+    events: Any
+    process: int
+    called: int
+    kind: int
+    answered: bool
+    is_moved: bool
 
 
 class Unsuited(Exception):
     """The files are read in the usual way: they have other formats, are small and not ordinary, or cannot be read."""
+
+
+def is_small(files: Sequence[FilePath]) -> bool:
+    """Whether the text of all files together is at most ``SMALL``, after decompression."""
+    size = 0
+    with suppress(LogError):  # the fallback says what is wrong
+        for piece in (piece for file in files for piece in contents(file, PIECE)):
+            size += len(piece)
+            if size > SMALL:
+                return False
+    return True
 
 
 class Lines:
@@ -63,10 +95,11 @@ class Lines:
     attributes_of_clients: ClassVar[Sequence[str]] = ()
     on_trace: Callable[[list[Span]], object]
 
-    def __init__(self, paths: Sequence[Path], on_read: OnRead | None = None, names: Iterable[Hashable] = ()) -> None:
+    def __init__(
+        self, paths: Sequence[FilePath], on_read: OnRead | None = None, names: Iterable[Hashable] = ()
+    ) -> None:
         self.names: dict[Any, int] = {name: number for number, name in enumerate(("", *names))}
         self._paths = paths
-        self._is_small = sum(path.stat().st_size for path in paths) <= SMALL
         self._on_read = on_read
         self._pieces: Iterator[bytes] | None = None
         self._line = 0  # bytes since its start
@@ -75,14 +108,14 @@ class Lines:
 
     def name(self, span: Span) -> Hashable:
         """What has a number: the process of a span, or its service."""
-        return span.service, span.address
+        return span.origin
 
     def read(self) -> bytes:
         """The next piece of a file; empty at its end."""
         if self._pieces is None:
             file = self._paths[len(self._files)]
             text = Text((), Limits())
-            text.file = str(file)
+            text.file = name_of(file)
             self._files.append((text, Documents(text.file)))
             self._pieces, self._line, self._leading = contents(file, PIECE, self._on_read), 0, 0
         try:
@@ -113,7 +146,7 @@ class Lines:
         span = reader.span(_SPAN | {"kind": int(kind), "status": {"code": int(code)}, "attributes": tags}, 1, {})
         if reader.odd.count or span.moved_us:
             return None
-        return NUMBERED_KINDS.index(span.kind), self._called(span), span.answered
+        return _kind(span), self._called(span), span.answered
 
     def spans(self, number: int, line: bytes) -> list[Row]:
         """The spans of an odd line."""
@@ -130,23 +163,41 @@ class Lines:
             self._leading = number
             if {*found.formats} != {"OTLP"} and (spans or number > LEADING):
                 raise Unsuited
-        return [self._row(span) for span in spans]
+        return [row for span in spans for row in self._rows(span)]
 
     def trace(self, rows: Sequence[Row]) -> None:
         """Add a trace that is not an ordinary one."""
-        self.on_trace([_span(row) for row in rows])
+        self.on_trace([_span(Row(*row)) for row in rows])
 
     def notes(self) -> list[str]:
         """Remarks on what was ignored."""
         return [note for text, found in self._files for note in text.notes() + found.notes()]
 
-    def _row(self, span: Span) -> Row:
+    @cached_property
+    def _is_small(self) -> bool:
+        return is_small(self._paths)
+
+    def _rows(self, span: Span) -> Iterator[Row]:
+        """The span, and its links."""
         start_us, end_us = (-1 if us is None else us for us in (span.start_us, span.end_us))
-        return (
-            divmod(int(span.trace, 16), 1 << 64), int(span.id, 16), int(span.parent or "0", 16), start_us, end_us,
-            span.name, span.annotations, self._number(self.name(span)), self._called(span),
-            NUMBERED_KINDS.index(span.kind), span.answered, span.moved_us != 0,
-        )  # fmt: skip
+        row = Row(
+            trace=divmod(int(span.trace, 16), 1 << 64),
+            id=int(span.id, 16),
+            parent=int(span.parent or "0", 16),
+            start_us=start_us,
+            end_us=end_us,
+            name=span.name,
+            events=span.annotations,
+            process=self._number(self.name(span)),
+            called=self._called(span),
+            kind=_kind(span),
+            answered=span.answered,
+            is_moved=span.moved_us != 0,
+        )
+        yield row
+        for trace, own in span.links:
+            if own not in (span.parent, span.id) and end_us >= 0:
+                yield row._replace(trace=divmod(int(trace, 16), 1 << 64), parent=int(own, 16), kind=_LINK)
 
     def _called(self, span: Span) -> int:
         return self._number(span.called) if self.attributes_of_clients else 0
@@ -155,21 +206,26 @@ class Lines:
         return self.names.setdefault(name, len(self.names))
 
 
+def _kind(span: Span) -> int:
+    return _RECEIVER if span.waits else NUMBERED_KINDS.index(span.kind)
+
+
 def _span(row: Row) -> Span:
     """The span of a row. The hash of its name and events takes their place, so that repetitions are recognised."""
-    (high, low), span_id, parent, start_us, end_us, content, events, process, called, kind, answered, is_moved = row
+    high, low = row.trace
     return Span(
         line=1,
         trace=f"{high:016x}{low:016x}" if high else f"{low:016x}",
-        id=f"{span_id:016x}",
-        parent=f"{parent:016x}" if parent else "",
-        kind=NUMBERED_KINDS[kind],
-        name=str(content),
-        start_us=None if start_us < 0 else start_us,
-        end_us=None if end_us < 0 else end_us,
-        annotations=((0, ""),) * events,
-        answered=answered,
-        service=str(process),
-        called=str(called),
-        moved_us=int(is_moved),
+        id=f"{row.id:016x}",
+        parent=f"{row.parent:016x}" if row.parent else "",
+        kind=NUMBERED_KINDS[row.kind],
+        name=str(row.name),
+        start_us=None if row.start_us < 0 else row.start_us,
+        end_us=None if row.end_us < 0 else row.end_us,
+        annotations=((0, ""),) * row.events,
+        answered=row.answered,
+        service=str(row.process),
+        called=str(row.called),
+        moved_us=int(row.is_moved),
+        waits=row.kind == _RECEIVER,
     )

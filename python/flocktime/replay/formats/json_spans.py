@@ -30,7 +30,7 @@ _SIGNALS: Final = frozenset(
     ("resourceLogs", "resourceMetrics", "resourceProfiles", "resource_logs", "resource_metrics")
 )
 #: Objects that describe the spans beside them, and have none.
-WITHOUT_SPANS: Final = _SIGNALS | {"resource", "processes", "scope", "attributes"}
+WITHOUT_SPANS: Final = _SIGNALS | {"resource", "processes", "scope", "instrumentationLibrary", "attributes"}
 _OF_OTLP: Final = frozenset(("resourceSpans", "resource_spans", "scopeSpans", "scope_spans", "batches"))
 _OF_ELASTICSEARCH: Final = frozenset(("hits", "index", "create"))  # "index" and "create" stand before each row
 #: Members of documents that may hold no span without being odd.

@@ -15,11 +15,12 @@ from datetime import datetime, timedelta
 from math import isfinite
 from typing import Any, Final, TypeAlias
 
+from flocktime.replay._origins import Origin
 from flocktime.replay.formats._wall_times import NANOSECONDS_BY_DIGITS, exact_time
 from flocktime.replay.formats.json_documents import LINE, described
 from flocktime.replay.formats.unsupported import OTHER_SPANS
 from flocktime.replay.recording import LAST_US, Ignored, LogError
-from flocktime.replay.spans import KINDS, Span
+from flocktime.replay.spans import KINDS, Span, SpanKey, is_receiving
 
 __all__ = [
     "NUMBERED_KINDS",
@@ -77,6 +78,7 @@ _IDS: Final = frozenset((*_ID, *_CONTEXT))
 _STARTS: Final = frozenset(_START)
 _WITH_OTHER_UNITS: Final = frozenset(("transaction_id", "span_count", "start_timestamp"))  # of Elastic and Sentry
 _EVENT_NAME: Final = ("name", "value", "Name", "event_name")
+_LINKS: Final = ("links", "Links", "references")
 _EVENTS: Final = ("events", "annotations", "logs", "Events")
 
 _TAGS: Final = ("attributes", "tags", "tag", "fields", "SpanAttributes", "ResourceAttributes", "resources_string",
@@ -87,12 +89,19 @@ _KEY: Final = ("key", "Key")
 _NOT_VALUES: Final = frozenset((*_KEY, "type", "Type", "vType", "v_type", LINE))
 _PROCESS: Final = ("process", "localEndpoint", "resource")
 _SERVICE: Final = ("serviceName", "ServiceName", "resource_string_service$$name", "service_name")
-_HOSTS: Final = ("hostname", "host.name", "ip", "k8s.pod.name", "service.instance.id")
+_HOSTS: Final = ("hostname", "host.name", "ip", "k8s.pod.name", "service.instance.id", "k8s.pod.uid", "container.id",
+                 "faas.instance")  # fmt: skip
+_MACHINES: Final = ("k8s.node.name", "host.id")
+_NAMESPACES: Final = ("service.namespace", "k8s.namespace.name")
+#: What a span does with messages, by the present and by earlier conventions of OpenTelemetry.
+_OPERATION: Final = ("messaging.operation.type", "messaging.operation")
+_BROKER: Final = "messaging.system"
 
 #: The attributes in which a client names what it calls, by the present and by earlier conventions of OpenTelemetry.
 CALLED: Final = ("service.peer.name", "peer.service", "db.system.name", "db.system", "server.address", "net.peer.name")
 _URLS: Final = ("url.full", "http.url", "http.host")
-_PEERS: Final = ("network.peer.address", "net.sock.peer.addr", "net.peer.ip", "peer.address", "peer.ipv4")
+_PEERS: Final = ("network.peer.address", "net.sock.peer.addr", "net.peer.ip", "peer.address", "peer.ipv4",
+                 "gen_ai.provider.name", "gen_ai.system", "rpc.service")  # fmt: skip
 _HOST_OF_URL: Final = re.compile(r"(?:[\w+.-]+://)?(?:[^/?#@]*@)?(\[[^\]/]*\]|[^/?#:]+)")
 
 #: By their numbers in OTLP.
@@ -101,6 +110,8 @@ _STATUS: Final = ("status", "span_status", "Status")
 _STATUS_CODE: Final = ("code", "status_code", "StatusCode", "status_code_string", "span_status_code", "span_status",
                        "Code")  # fmt: skip
 _ANSWERS: Final = ("http.response.status_code", "http.status_code", "error")
+#: No attribute that is read has more dots in its name.
+_MAX_NESTING: Final = 3
 _WORDS: Final = ("event", "message")
 _HTTP_STATUS: Final = re.compile(r"[1-5]\d\d", re.ASCII)
 _HEX: Final = re.compile(r"[0-9a-fA-F]+", re.ASCII)
@@ -108,9 +119,11 @@ _HEX: Final = re.compile(r"[0-9a-fA-F]+", re.ASCII)
 #: By how much flocktime has moved a span, with the unit in nanoseconds.
 _MARKS: Final = {"flocktime.moved_by_ns": 1, "flocktime.moved_by_us": 1000}
 #: The attributes of a span that decide its kind and whether it was answered, and those in which a client names what it calls.
-TRAITS: Final = (*_ANSWERS, "span.kind", "@jaeger@warnings", "flocktime.moved_by_us")
+TRAITS: Final = (*_ANSWERS, *_OPERATION, _BROKER, "span.kind", "@jaeger@warnings", "flocktime.moved_by_us")
 TRAITS_OF_CLIENTS: Final = (*CALLED, *_URLS, *_PEERS)
-_USED: Final = frozenset(("service.name", *_HOSTS, *_MARKS, *_WORDS, *TRAITS, *TRAITS_OF_CLIENTS))
+_USED: Final = frozenset(
+    ("service.name", *_HOSTS, *_MACHINES, *_NAMESPACES, *_MARKS, *_WORDS, *TRAITS, *TRAITS_OF_CLIENTS)
+)
 _MOVED: Final = re.compile(r"timestamps were adjusted by (-?[\d.hmsuµn]+)")
 _LENGTH: Final = re.compile(r"(-?)((?:\d{1,20}(?:\.\d{1,20})?(?:h|m|s|ms|µs|us|ns))+)", re.ASCII)
 _UNITS: Final = {"h": 3_600 * 10**9, "m": 60 * 10**9, "s": 10**9, "ms": 10**6, "µs": 1000, "us": 1000, "ns": 1}
@@ -243,7 +256,7 @@ class SpanReader:
         self.odd = Ignored("value(s) of spans ignored")
         self._file = file
         self._line = 0
-        self._last: tuple[Fields, str, str] = ({}, "", "")
+        self._last: tuple[Fields, Origin, str] = ({}, Origin(""), "")
 
     def span(self, value: Fields, line: int, process: Fields) -> Span:
         """The span that an object describes. ``process`` names its process, unless it does so itself.
@@ -267,42 +280,50 @@ class SpanReader:
         end_us = (
             None if start_us is None else self._moment(value, _END, moved_ns) or self._end(value, start_us, moved_ns)
         )
-        service, address = self._process_of(value, process, trace)
-        kind = self._kind(value, tags)
+        origin, namespace = self._process_of(value, process, trace)
+        kind, name = self._kind(value, tags), self._text(value, _NAME) or "(unnamed)"
+        waits = first_text(tags, _OPERATION) == "receive" or (kind == "CONSUMER" and is_receiving(name))
         return Span(
             line=line,
             trace=trace,
             id=own_id,
             parent=self._parent(value),
-            kind=kind,
-            name=self._text(value, _NAME) or "(unnamed)",
+            kind=None if waits else kind,
+            name=name,
             start_us=start_us,
             end_us=end_us,
             annotations=tuple(self._annotations(events, moved_ns)),
             answered=_was_answered(value, tags),
-            service=service,
-            address=address,
-            called=self._called(value, tags) if kind == "CLIENT" else "",
+            service=origin.service,
+            address=origin.address,
+            called=self._called(value, tags) if kind == "CLIENT" and not waits else "",
             file=self._file,
             moved_us=moved_ns // 1000,
             by_jaeger=moved_ns != 0 and _MARKS.keys().isdisjoint(tags),
+            node=origin.node,
+            host_id=origin.host_id,
+            namespace=namespace,
+            waits=waits,
+            links=self._links(value) if waits or kind == "CONSUMER" else (),
         )
 
-    def _process_of(self, value: Fields, process: Fields, trace: str) -> tuple[str, str]:
-        """The service and the address of a span."""
+    def _process_of(self, value: Fields, process: Fields, trace: str) -> tuple[Origin, str]:
+        """The process of a span, and its namespace."""
         is_row = "Resource" in value or any(name in value for name in _SERVICE)  # of a table
         if own := value if is_row else self._object(value, _PROCESS) or process:
             return self._process(own)
         # Without the object that names them, numbers of processes are those of one trace.
         service = self._text(value, ("processID",))
-        return service, f"{service}.{trace[-8:]}" if service else ""
+        return Origin(service, f"{service}.{trace[-8:]}" if service else ""), ""
 
-    def _process(self, value: Fields) -> tuple[str, str]:
-        """The service and the address that an object names."""
+    def _process(self, value: Fields) -> tuple[Origin, str]:
+        """The process and the namespace that an object names."""
         if value is not self._last[0]:  # one process has many spans
             tags = self.tags(value) or value  # SigNoz has them in the object itself
             service = self._text(value, _SERVICE) or first_text(tags, ("service.name",))
-            self._last = value, service, self._text(value, ("ipv4", "ipv6")) or first_text(tags, _HOSTS)
+            address = self._text(value, ("ipv4", "ipv6")) or first_text(tags, _HOSTS)
+            machines = (first_text(tags, (name,)) for name in _MACHINES)
+            self._last = value, Origin(service, address, *machines), first_text(tags, _NAMESPACES)
         return self._last[1:]
 
     def _moment(self, value: Fields, names: Mapping[str, int], moved_ns: int) -> int | None:
@@ -364,6 +385,19 @@ class SpanReader:
             self._ignore(error.reason)
             return ""
 
+    def _links(self, value: Fields) -> tuple[SpanKey, ...]:
+        """The spans to which a span links. A consumer links to those that have sent its messages."""
+        links = _objects(_first(value, _LINKS)[1])
+        traces, ids = value.get("Links.TraceId"), value.get("Links.SpanId")  # the columns of a table
+        if isinstance(traces, list) and isinstance(ids, list):
+            links = [{"traceId": trace, "spanId": own} for trace, own in zip(traces, ids, strict=False)]
+        found = []
+        for link in links:
+            with suppress(LogError):  # a link without valid ids says nothing
+                context = self._object(link, _CONTEXT) or link
+                found.append((read_id(context, _TRACE, 32), read_id(context, _ID, 16)))
+        return tuple(link for link in found if all(link))
+
     def _kind(self, value: Fields, tags: Fields) -> str | None:
         found = _first(value, _KIND)[1] or tags.get("span.kind") or "UNSPECIFIED"
         if found in KINDS:
@@ -398,7 +432,7 @@ class SpanReader:
             elif isinstance(tags, dict) and name == "tag":  # Jaeger in Elasticsearch writes span@kind
                 found |= {re.sub(r"\W", ".", key): each for key, each in tags.items()}
             elif isinstance(tags, dict):
-                found |= tags
+                found |= _flattened(tags)
             elif tags is not None:
                 self._ignore(f"{name} must be an object or a list, not {described(tags)}")
         return found
@@ -423,6 +457,8 @@ class SpanReader:
 
 def _was_answered(value: Fields, tags: Fields) -> bool:
     """Whether a client got an answer. An HTTP status is one. Any other error may be a timeout or a lost connection."""
+    if _BROKER in tags:  # the answer is the broker's, not that of the worker
+        return False
     status = _first(value, _STATUS)[1]
     code = _first(status if isinstance(status, dict) else value, _STATUS_CODE)[1]
     failed = str(code).upper().removeprefix("STATUS_CODE_") in ("2", "ERROR")
@@ -470,6 +506,18 @@ def _first(value: Fields, names: Iterable[str]) -> tuple[str, Any]:
 
 def first_text(tags: Fields, names: Iterable[str]) -> str:
     return str(_first(tags, names)[1] or "")
+
+
+def _flattened(tags: Fields) -> Fields:
+    """The attributes with dotted names for nested ones, too: JSON columns of ClickHouse have ``{"server": {"address": ...}}``."""
+    found = dict(tags)
+    nested = [(name, value) for name, value in tags.items() if isinstance(value, dict)]
+    for prefix, members in nested:  # it grows meanwhile
+        for name, value in members.items():
+            found.setdefault(f"{prefix}.{name}", value)
+            if isinstance(value, dict) and prefix.count(".") < _MAX_NESTING:
+                nested.append((f"{prefix}.{name}", value))
+    return found
 
 
 def _plain(value: Any) -> Any:
@@ -529,7 +577,9 @@ def read_id(value: Fields, names: Iterable[str], max_digits: int) -> str:
     name, found = _first(value, names)
     if found is None:
         return ""
-    if isinstance(found, str) and not _HEX.fullmatch(found := found.removeprefix("0x")):
+    if isinstance(found, str) and _HEX.fullmatch(digits := found.removeprefix("0x")):  # base64 may begin with 0x too
+        found = digits
+    elif isinstance(found, str):
         base64 = found.rstrip("=").replace("-", "+").replace("_", "/")
         if len(base64) == -(-max_digits * 2 // 3):  # 11 or 22 characters instead of 16 or 32 digits
             with suppress(ValueError):

@@ -6,7 +6,9 @@ import os
 import re
 import zlib
 from codecs import BOM_UTF8, BOM_UTF16_BE, BOM_UTF16_LE, IncrementalDecoder, getincrementaldecoder
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from contextlib import suppress
+from dataclasses import dataclass
 from functools import partial
 from importlib import import_module
 from itertools import chain
@@ -15,8 +17,20 @@ from typing import Final, TypeAlias
 
 from flocktime.replay.recording import Ignored, Limits, LogError
 
-__all__ = ["STDIN", "OnRead", "Text", "contents", "encoding"]
+__all__ = [
+    "STDIN",
+    "Copy",
+    "FilePath",
+    "OnRead",
+    "Text",
+    "contents",
+    "encoding",
+    "files_of",
+    "is_compressed",
+    "name_of",
+]
 
+FilePath: TypeAlias = str | os.PathLike[str]
 OnRead: TypeAlias = Callable[[int], object]
 #: Standard input, as the path of a log.
 STDIN: Final = Path("/dev/stdin")
@@ -27,10 +41,56 @@ PIECE: Final = 1 << 16
 #: The rest of a longer line is ignored.
 MAX_LINE: Final = 1 << 20
 
+_JSON_NAME: Final = re.compile(r"\.(nd)?jsonl?\b", re.IGNORECASE)
+_GZIP: Final = b"\x1f\x8b"
 _ZSTD: Final = b"\x28\xb5\x2f\xfd"
 #: Two characters without a byte order mark.
 _UTF_16_LE: Final = re.compile(rb"(?:[\t\r\n -~]\0){2}")
 _NOT_UTF_8: Final = re.compile("[\udc80-\udcff]")
+
+
+@dataclass(frozen=True)
+class Copy:
+    """The copy of a pipe in a file, so that it can be read several times. Reports use the name of the pipe."""
+
+    path: Path
+    name: str
+
+    def __fspath__(self) -> str:
+        return str(self.path)
+
+
+def name_of(path: FilePath) -> str:
+    """What reports call a file."""
+    return path.name if isinstance(path, Copy) else os.fspath(path)
+
+
+def files_of(paths: Sequence[FilePath]) -> list[FilePath]:
+    """The paths, with its files in place of each folder.
+
+    Those are its JSON files, or all files if none has such a name. Hidden and empty files are left out, and so are subfolders.
+
+    Raises:
+        TypeError: ``paths`` is a single path.
+    """
+    if isinstance(paths, str | os.PathLike):
+        raise TypeError(f"paths must be a list, such as [{name_of(paths)!r}]")
+    found: list[FilePath] = []
+    for path in paths:
+        files: list[Path] = []
+        with suppress(OSError):  # it is no folder, or its reader says what is wrong
+            files = [each for each in sorted(Path(path).iterdir()) if _is_visible_file(each)]
+        found += [each for each in files if _JSON_NAME.search(each.name)] or files or [path]
+    return found
+
+
+def _is_visible_file(path: Path) -> bool:
+    return not path.name.startswith(".") and path.is_file() and path.stat().st_size > 0
+
+
+def is_compressed(head: bytes) -> bool:
+    """Whether a file that begins with these bytes is compressed."""
+    return head.startswith((_GZIP, _ZSTD))
 
 
 class Text:
@@ -54,7 +114,7 @@ class Text:
         self._not_utf_8 = Ignored("line(s) with bytes that are not UTF-8, which are read as \\xNN")
         self._cut = Ignored("line(s) cut")
         if isinstance(source, str | os.PathLike):
-            self.file = os.fspath(source)
+            self.file = name_of(source)
             self._pieces = self._read(Path(source), limits)
         else:
             self.file = ""
@@ -116,24 +176,27 @@ class Text:
         return _NOT_UTF_8.sub(_escaped, text)
 
 
-def contents(path: Path, size: int, on_read: OnRead | None = None) -> Iterator[bytes]:
+def contents(file: FilePath, size: int, on_read: OnRead | None = None) -> Iterator[bytes]:
     """A file in decompressed pieces, of which each comes from so many bytes.
 
     Raises:
         LogError: the file cannot be read.
     """
+    path = Path(file)
     decompress: Callable[[bytes], bytes] | None = None
     try:
         # The device refuses to open a socket, which is what some programs start others with.
-        with open(0, "rb", closefd=False) if path == STDIN else path.open("rb") as file:
-            if path == STDIN and file.seekable():  # a file, which may have been read before
-                file.seek(0)
-            while data := file.read(size):
+        with open(0, "rb", closefd=False) if path == STDIN else path.open("rb") as opened:
+            if path == STDIN and opened.seekable():  # a file, which may have been read before
+                opened.seek(0)
+            while data := opened.read(size):
                 if on_read is not None:
                     on_read(len(data))
                 decompress = decompress or _decompressor(data)
                 if piece := decompress(data):
                     yield piece
+    except IsADirectoryError:
+        raise LogError("the directory has no files") from None
     except (OSError, zlib.error) as error:
         raise LogError(getattr(error, "strerror", None) or str(error)) from None
 
@@ -156,7 +219,7 @@ def _decompressor(data: bytes) -> Callable[[bytes], bytes]:
     Raises:
         LogError: this Python cannot decompress it.
     """
-    if data.startswith(b"\x1f\x8b"):
+    if data.startswith(_GZIP):
         create = partial(zlib.decompressobj, zlib.MAX_WBITS | 16)
     elif data.startswith(_ZSTD):
         try:

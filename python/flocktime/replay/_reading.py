@@ -1,0 +1,49 @@
+"""The one place that chooses between the two readers of traces.
+
+The fast path is the compiled reader. It takes OTLP lines of any size, and nothing else. The fallback reads every format in
+Python, within limits, and says what is wrong with a file.
+"""
+
+from __future__ import annotations
+
+import os
+from collections.abc import Callable, Sequence
+from contextlib import suppress
+from pathlib import Path
+from typing import Final, TypeVar
+
+from flocktime._backend import BACKEND
+from flocktime.replay.formats._otlp_lines import Unsuited, is_small
+from flocktime.replay.formats.text import FilePath, files_of
+from flocktime.replay.recording import Limits
+
+T = TypeVar("T")
+
+#: Bytes. Shorter files take less than a second with either reader.
+LONG: Final = 1 << 20
+#: The compiled reader numbers files with two bytes.
+MAX_FILES: Final = 65_535
+
+
+def is_long(files: Sequence[FilePath]) -> bool:
+    """Whether the fast path is worth it, or is needed for a short file that is long after decompression."""
+    return sum(Path(file).stat().st_size for file in files) >= LONG or not is_small(files)
+
+
+def read_traces(
+    paths: Sequence[FilePath],
+    limits: Limits | None,
+    fast_path: Callable[[], T],
+    fallback: Callable[[], T],
+    *,
+    also_short: bool = False,
+) -> T:
+    """Call ``fast_path`` if it can read these files or folders and no limits were given. If not, call ``fallback``."""
+    with suppress(Unsuited, OSError):
+        files = files_of(paths)
+        is_possible = (
+            BACKEND == "compiled" and limits is None and len(files) <= MAX_FILES and all(map(os.path.isfile, files))
+        )
+        if is_possible and (also_short or is_long(files)):
+            return fast_path()
+    return fallback()

@@ -1,0 +1,107 @@
+"""Decide which corrections ``deskew`` applies, and which reference would help if none is evident."""
+
+from __future__ import annotations
+
+from collections import Counter
+
+from flocktime.replay._skew.clocks import ASSUMPTION, clocks_of
+from flocktime.replay._skew.evidence import Evidence
+from flocktime.replay._skew.fits import MAX_STALL_NS, MIN_CALLS, RESPONSE_TOLERANCE_NS
+from flocktime.replay._skew.messages import Messages
+from flocktime.replay._skew.offsets import Offsets, is_same, milliseconds, solve
+from flocktime.replay._skew.order import OrderCheck
+
+
+def decide(evidence: Evidence, messages: Messages, reference: str | None) -> Offsets:
+    """The corrections that the calls support and that harm no pair. Errors are those of ``solve``."""
+    check = OrderCheck(evidence, messages)
+
+    def checked(reference: str | None) -> Offsets:
+        offsets = solve(evidence, reference)
+        if not messages.has_traces(MIN_CALLS):
+            of_few = _solve_few_calls(evidence, reference)
+            offsets = of_few if of_few.moves or not offsets.moves else offsets
+        check.keep_order(offsets)
+        if not offsets.moves:
+            offsets.notes = [note for note in offsets.notes if not note.startswith(ASSUMPTION)]
+        return offsets
+
+    offsets = checked(reference)
+    if not offsets.moves and not offsets.doubtful:
+        _doubt_small_offsets(offsets, evidence, messages)
+    elif offsets.doubtful and reference is None:
+        helpful = [name for name in _references(evidence, offsets) if checked(name).moves.keys() - offsets.moves.keys()]
+        advice = "; ".join(f"if {name} is right, use --reference {name}" for name in helpful)
+        offsets.notes.append(advice or "--reference would not decide this. More traces may")
+    return offsets
+
+
+def _solve_few_calls(evidence: Evidence, reference: str | None) -> Offsets:
+    """The corrections for one or two traces, in which the solver would find too few calls that agree.
+
+    So each call counts as if it had been seen at several moments. Then one late response would be enough, although its server may
+    just have started late. Therefore a correction also needs a reference, or a request that arrived before it was sent.
+    """
+    repeated = Evidence(evidence.processes)
+    for pair, edges in evidence.edges.items():
+        for cause_ns, request_ns, response_ns in edges:
+            for copy in range(MIN_CALLS + 1):
+                repeated.add(*pair, cause_ns + copy * MAX_STALL_NS, request_ns, response_ns)
+    offsets = solve(repeated, reference)
+    moves = offsets.moves
+    proven = [
+        moves[process] for process in moves if reference is not None or _has_early_request(evidence, offsets, process)
+    ]
+    for process, segments in list(moves.items()):
+        if len(segments) > 1 or segments[0].slope or not any(is_same(segments, other) for other in proven):
+            offsets.doubtful[process] = moves.pop(process)
+            amount = milliseconds(round(abs(segments[0].by_ns) / 1000))
+            offsets.notes.append(
+                f"{process} may be wrong by {amount}, or a server may have worked late: its times stay"
+            )
+    return offsets
+
+
+def _has_early_request(evidence: Evidence, offsets: Offsets, process: str) -> bool:
+    """Whether the correction of a process helps a request that has plainly arrived before it was sent."""
+    is_behind = offsets.moves[process][0].by_ns > 0
+    for (cause, effect), edges in evidence.edges.items():
+        if process == (effect if is_behind else cause):
+            least_ns = -RESPONSE_TOLERANCE_NS - evidence.processes[effect].early_ns
+            if any(request_ns < least_ns for _, request_ns, _ in edges):
+                return True
+    return False
+
+
+def _doubt_small_offsets(offsets: Offsets, evidence: Evidence, messages: Messages) -> None:
+    """Do not say that clocks agree if most calls between two of them are slightly out of order."""
+    clock_of = clocks_of(evidence)
+    for cause, effect in sorted(messages.by_pair):
+        if clock_of[cause] == clock_of[effect]:
+            continue
+        resolution_ns = max(evidence.processes[process].early_ns for process in (cause, effect))
+        shortest = map(min, messages.latencies((cause, effect)))
+        count = sum(-2 * RESPONSE_TOLERANCE_NS < latency_ns < -resolution_ns for latency_ns in shortest)
+        calls = messages.count((cause, effect))
+        if count >= MIN_CALLS and 2 * count > calls:
+            offsets.doubtful |= {cause: [], effect: []}
+            offsets.notes.append(
+                f"{count:,} of {calls:,} calls from {cause} to {effect} are out of order, but by too little for a correction, "
+                "even with --reference. Spans that are closed late look the same"
+            )
+            return
+
+
+def _references(evidence: Evidence, offsets: Offsets) -> list[str]:
+    """A name for each side of the doubt: a doubtful clock, and the one that has most calls with doubtful ones."""
+    partners = Counter[str]()
+    for pair, edges in sorted(evidence.edges.items()):
+        others = [process for process in pair if process not in offsets.doubtful]
+        if len(others) == 1:
+            partners[others[0]] += len(edges)
+    processes = evidence.processes
+    doubtful = sorted(
+        offsets.doubtful, key=lambda process: (-processes[process].roots, -processes[process].spans, process)
+    )
+    sides = [*(process for process, _ in partners.most_common(1)), *doubtful][:2]
+    return list(dict.fromkeys(processes[process].node or process for process in sides))
