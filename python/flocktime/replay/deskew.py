@@ -88,7 +88,7 @@ class Correction:
 
     def _moved_in_words(self) -> list[str]:
         amounts: dict[str, list[str]] = {}
-        for process, segments in self.offsets.moves.items():
+        for process, segments in sorted(self.offsets.moves.items()):
             amounts.setdefault(" then ".join(map(_in_words, segments[:4])), []).append(process)
         found = []
         for how, processes in amounts.items():
@@ -203,7 +203,7 @@ class OneTrace:
         """``trace``: its id, as hexadecimal digits."""
         self._id = f"{int(trace, 16):016x}"
         in_base64 = b64encode(bytes.fromhex(self._id.rjust(32, "0"))).decode()[:21].lower()
-        self._written = self._id[-16:], in_base64, in_base64.replace("+", "-").replace("/", "_")
+        self._written = self._id[-16:].lstrip("0"), in_base64, in_base64.replace("+", "-").replace("/", "_")
         self._found: dict[str, list[Any]] = {}
 
     def write(self, data: bytes) -> None:

@@ -1,0 +1,191 @@
+"""``deskew`` corrects machines, says what it has not decided, and puts no pair of processes out of order."""
+
+from __future__ import annotations
+
+from collections import Counter
+from random import Random
+from typing import TYPE_CHECKING
+
+import pytest
+
+from flocktime.replay import find_correction, read_log, replay
+from tests.replay.scenes import CLIENT, CONSUMER, PRODUCER, SERVER, Process, Scene
+
+if TYPE_CHECKING:
+    from pathlib import Path
+
+
+def shop(scene: Scene, processes: dict[str, list[Process]], traces: int) -> Scene:
+    """Each request goes to one replica of each service."""
+    for number in range(traces):
+        at = number * 100 + scene.random.random()
+        gateway, cart, orders, pay, stock = (scene.random.choice(processes[name]) for name in SERVICES)
+        request = scene.span(gateway, None, SERVER, at, at + 40)
+        scene.call(gateway, cart, request, at + 1)
+        ordered = scene.call(gateway, orders, request, at + 12, work_ms=20)
+        scene.call(orders, pay, ordered, at + 15)
+        scene.call(orders, stock, ordered, at + 22)
+    return scene
+
+
+SERVICES = ("gateway", "cart", "orders", "pay", "stock")
+
+
+def with_offsets(**ahead_ms: float) -> dict[str, list[Process]]:
+    return {name: [Process(name, ahead_ms.get(name, 0))] for name in SERVICES}
+
+
+def out_of_order(scene: Scene, errors_ms: list[float]) -> Counter[tuple[str, str]]:
+    """For each pair of services, the servers that are not within their client if the spans have these errors."""
+    times = {}
+    for (process, span), error_ms in zip(scene.rows, errors_ms, strict=True):
+        by_ns = round((error_ms - process.ahead_ms) * 1000) * 1000
+        times[span["spanId"]] = (
+            process.service,
+            int(span["startTimeUnixNano"]) + by_ns,
+            int(span["endTimeUnixNano"]) + by_ns,
+        )
+    found = Counter[tuple[str, str]]()
+    for _, span in scene.rows:
+        if span["kind"] == SERVER and span["parentSpanId"]:
+            (client, asked, answered), (server, start, end) = times[span["parentSpanId"]], times[span["spanId"]]
+            found[client, server] += start < asked or end > answered
+    return found
+
+
+def test_no_pair_gets_worse(tmp_path: Path, rng: Random, campaign: bool) -> None:
+    """That holds for offsets near the tolerance, with any reference. The report has the true counts, and the whole improves."""
+    for _ in range(300 if campaign else 15):
+        seed = rng.getrandbits(32)
+        draw = Random(seed)
+        ahead_ms = draw.choice([-1, 1]) * draw.choice([1, 1.4, 2, 3, 5, 40])
+        offsets = dict.fromkeys(draw.sample(SERVICES, draw.choice([1, 2, 3])), ahead_ms)
+        scene = shop(Scene(seed), with_offsets(**offsets), draw.choice([1, 20, 60]))
+        correction, errors_ms = scene.corrected(tmp_path, draw.choice([None, *SERVICES]))
+        before, after = (
+            out_of_order(scene, [process.ahead_ms for process, _ in scene.rows]),
+            out_of_order(scene, errors_ms),
+        )
+        assert after <= before, f"seed {seed}"
+        assert (after.total() < before.total()) == (correction.moved > 0), f"seed {seed}"
+        if not any(process.early_ns for process in correction.evidence.processes.values()):
+            assert correction.out_of_order == (before.total(), after.total()), f"seed {seed}"
+
+
+def test_a_harmful_correction_is_named(tmp_path: Path) -> None:
+    """Moving one of two services of a node would put their calls out of order."""
+    correction, _ = shop(Scene(), with_offsets(gateway=1.4, cart=1.4), 200).corrected(tmp_path)
+    assert correction.moved == 0
+    assert correction.report()[0].startswith("the clocks seem to differ")
+    assert any("more calls from" in line and "out of order: its times stay" in line for line in correction.report())
+
+
+@pytest.mark.parametrize("attribute", ["k8s.node.name", "host.id"])
+def test_one_wrong_machine_of_three(attribute: str, tmp_path: Path) -> None:
+    """All of its pods are corrected, wherever they were placed. Reports name a node."""
+    for seed in range(12):
+        scene = Scene(seed)
+        nodes = scene.random.sample([0, 1, 2] * 4, 10)
+        pods = {
+            name: [
+                Process(name, 40 * (node == 0), {"host.name": f"{name}-{replica}", attribute: f"node-{node}"})
+                for replica, node in enumerate(nodes[2 * number : 2 * number + 2])
+            ]
+            for number, name in enumerate(SERVICES)
+        }
+        correction, errors_ms = shop(scene, pods, 60).corrected(tmp_path)
+        assert max(map(abs, errors_ms)) < 1, f"seed {seed}"
+        if attribute == "k8s.node.name":
+            assert correction.report()[0].startswith("node-0 (")
+            assert " on node-0 is ahead of " in str(replay(read_log(tmp_path / "traces.jsonl")).diagnosis)
+
+
+@pytest.mark.parametrize("reference", ["gateway", "gateway@web-1", "web-1", "node-1"])
+def test_a_reference_is_a_service_process_host_or_node(reference: str, tmp_path: Path) -> None:
+    """A service may have replicas."""
+    processes = {name: [Process(name, 40, {"k8s.node.name": "node-9"})] for name in SERVICES}
+    processes["gateway"] = [
+        Process("gateway", 0, {"host.name": f"web-{n}", "k8s.node.name": f"node-{n}"}) for n in (1, 2)
+    ]
+    _, errors_ms = shop(Scene(), processes, 40).corrected(tmp_path, reference)
+    assert max(map(abs, errors_ms)) < 1
+
+
+@pytest.mark.parametrize("ahead_ms", [-3000, -40, 40, 3000])
+@pytest.mark.parametrize("service", ["gateway", "orders", "stock"])
+def test_a_single_trace(service: str, ahead_ms: int, tmp_path: Path) -> None:
+    """It is corrected if a request arrives before it is sent. Otherwise the report advises a reference, which decides."""
+    scene = shop(Scene(), with_offsets(**{service: ahead_ms}), 1)
+    correction, errors_ms = scene.corrected(tmp_path)
+    is_plain = service == "orders" or (service == "gateway") == (ahead_ms > 0)
+    if not is_plain:
+        assert correction.moved == 0
+        assert "use --reference" in correction.report()[-1]
+        _, errors_ms = scene.corrected(tmp_path, "cart")
+    assert max(map(abs, errors_ms)) < 1
+
+
+HOSTS = {
+    "the same name": ({"host.name": "box"}, {"host.name": "box"}),
+    "an id of one": ({"host.name": "box", "host.id": "17"}, {"host.name": "box"}),
+    "a node": ({"host.name": "a", "k8s.node.name": "box"}, {"host.name": "b", "k8s.node.name": "box"}),
+    "nothing": ({}, {}),
+}
+RECEIVE = {"messaging.operation.type": "receive"}
+
+
+@pytest.mark.parametrize("hosts", HOSTS)
+@pytest.mark.parametrize("habit", ["workflow", "job", "job without a hint", "receiving client", "polling consumer"])
+def test_workers_that_wait_are_not_moved(habit: str, hosts: str, tmp_path: Path) -> None:
+    """A job may start a second after it was sent, and a consumer may begin long before."""
+    scene = Scene()
+    api, worker = Process("api", 0, HOSTS[hosts][0]), Process("worker", 0, HOSTS[hosts][1])
+    for number in range(60):
+        at = number * 1500 + scene.random.uniform(0, 5)
+        if habit == "workflow":
+            scene.span(worker, scene.span(api, None, CLIENT, at, at + 10), SERVER, at + 1004.25, at + 1004.25)
+        elif habit.startswith("job"):
+            tags = {"messaging.system": "redis"} if habit == "job" or hosts == "nothing" else None
+            scene.span(worker, scene.span(api, None, CLIENT, at, at + 10, tags), SERVER, at + 1004, at + 1006)
+        elif habit == "receiving client":
+            scene.span(worker, scene.span(api, None, CLIENT, at, at + 1), CLIENT, at - 1400, at + 3, RECEIVE)
+        else:
+            scene.span(
+                worker, scene.span(api, None, PRODUCER, at, at + 1), CONSUMER, at - 1400, at + 3, name="poll orders"
+            )
+    assert scene.corrected(tmp_path)[0].moved == 0
+    assert not replay(read_log(tmp_path / "traces.jsonl")).diagnosis.suspects
+
+
+def test_a_link_is_a_message(tmp_path: Path) -> None:
+    """A consumer in a trace of its own cannot end before the span to which it links has begun."""
+    scene, api, worker = Scene(), Process("api"), Process("worker", -5000)
+    for number in range(30):
+        sent = scene.span(api, None, PRODUCER, number * 100, number * 100 + 1)
+        scene.span(worker, None, CONSUMER, number * 100 + 2, number * 100 + 3, links=[sent])
+    correction, errors_ms = scene.corrected(tmp_path, "api")
+    assert correction.out_of_order == (30, 0)
+    assert max(map(abs, errors_ms)) < 3
+
+
+def test_a_far_host_moves_to_the_middle(tmp_path: Path) -> None:
+    """With 30 ms each way, that is its true time."""
+    scene, web, far = Scene(), Process("web"), Process("far", 500)
+    for number in range(30):
+        scene.call(web, far, None, number * 200, way_ms=30)
+    assert max(map(abs, scene.corrected(tmp_path)[1])) < 1
+
+
+def test_three_reasons_to_change_nothing(tmp_path: Path) -> None:
+    """Each has its own words. If it is not evident who is wrong, each advised reference decides."""
+    alone = Scene()
+    alone.span(Process("web"), None, SERVER, 0, 5)
+    assert alone.corrected(tmp_path)[0].report()[0].startswith("nothing was compared")
+    assert shop(Scene(), with_offsets(), 20).corrected(tmp_path)[0].report()[0].startswith("all clocks agree")
+    report = shop(Scene(), with_offsets(gateway=5000, cart=5000), 20).corrected(tmp_path)[0].report()
+    assert report[0].startswith("the clocks seem to differ")
+    references = [advice.split()[-1] for advice in report[-1].split(";")]
+    assert len(references) == 2
+    assert all(
+        find_correction([tmp_path / "traces.jsonl"], reference=name).out_of_order == (20, 0) for name in references
+    )
