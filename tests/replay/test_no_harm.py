@@ -77,7 +77,9 @@ def test_a_harmful_correction_is_named(tmp_path: Path) -> None:
     correction, _ = shop(Scene(), with_offsets(gateway=1.4, cart=1.4), 200).corrected(tmp_path)
     assert correction.moved == 0
     assert correction.report()[0].startswith("the clocks seem to differ")
-    assert any("more calls from" in line and "out of order: its times stay" in line for line in correction.report())
+    assert any(
+        "more calls from" in line and line.endswith("instead of 0: its times stay") for line in correction.report()
+    )
 
 
 @pytest.mark.parametrize("attribute", ["k8s.node.name", "host.id"])
@@ -151,7 +153,12 @@ def test_workers_that_wait_are_not_moved(habit: str, hosts: str, tmp_path: Path)
             scene.span(worker, scene.span(api, None, CLIENT, at, at + 1), CLIENT, at - 1400, at + 3, RECEIVE)
         else:
             scene.span(
-                worker, scene.span(api, None, PRODUCER, at, at + 1), CONSUMER, at - 1400, at + 3, name="poll orders"
+                worker,
+                scene.span(api, None, PRODUCER, at, at + 1),
+                CONSUMER,
+                at - 1400,
+                at + 3,
+                name="SQS.ReceiveMessage",
             )
     assert scene.corrected(tmp_path)[0].moved == 0
     assert not replay(read_log(tmp_path / "traces.jsonl")).diagnosis.suspects
@@ -166,6 +173,30 @@ def test_a_link_is_a_message(tmp_path: Path) -> None:
     correction, errors_ms = scene.corrected(tmp_path, "api")
     assert correction.out_of_order == (30, 0)
     assert max(map(abs, errors_ms)) < 3
+
+
+def test_a_consumer_is_no_witness(tmp_path: Path) -> None:
+    """Messages arrive in order from a clock that is behind, so a right consumer does not make their sender right."""
+    processes = with_offsets(stock=-300)
+    scene = shop(Scene(), processes, 40)
+    for number in range(40):
+        sent = scene.span(processes["stock"][0], None, PRODUCER, number * 100, number * 100 + 1)
+        scene.span(Process("mailer"), sent, CONSUMER, number * 100 + 2, number * 100 + 3)
+    correction, errors_ms = scene.corrected(tmp_path, "mailer")
+    assert max(map(abs, errors_ms)) < 1
+    assert correction.report()[-1].endswith("so it decides nothing")
+
+
+def test_requests_at_whole_milliseconds_bias_nothing(tmp_path: Path) -> None:
+    """They look like a coarse clock, which widens the range of the offset on one side."""
+    scene, web = Scene(), Process("web")
+    for number in range(40):
+        request = scene.span(web, None, SERVER, number * 500 - 0.137, number * 500 + 20)
+        scene.call(web, Process("cart"), request, number * 500 + 1)
+        scene.call(web, Process("stock", 40), request, number * 500 + 8)
+    correction, errors_ms = scene.corrected(tmp_path)
+    assert correction.evidence.processes["web"].resolution_ns == 1_000_000
+    assert max(map(abs, errors_ms)) < 0.3
 
 
 def test_a_far_host_moves_to_the_middle(tmp_path: Path) -> None:

@@ -96,7 +96,8 @@ def _targets(options: argparse.Namespace) -> list[Path | None]:
     is_many = options.trace is None and (len(files) > 1 or files != options.files)
     is_folder = output is not None and output.is_dir()
     if is_many and not is_folder:
-        raise ValueError("several files need --output FOLDER, which must exist, or --trace ID")
+        missing = "" if output is None else f": {output} is no folder"
+        raise ValueError(f"several files need --output FOLDER, which must exist, or --trace ID{missing}")
     if is_folder and not is_many:
         raise ValueError(f"--output {output} is a folder: name a file in it")
     if output is not None and not output.parent.is_dir():

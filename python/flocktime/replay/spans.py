@@ -45,7 +45,6 @@ _CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
     ("CLIENT", "SERVER"): EdgeKind.REQUEST,
     ("PRODUCER", "CONSUMER"): EdgeKind.MESSAGE,
 }
-_RECEIVING: Final = frozenset(("receive", "poll"))
 KINDS: Final = ("CLIENT", "CONSUMER", "PRODUCER", "SERVER")
 
 SpanKey = tuple[str, str]  # trace id, span id
@@ -126,7 +125,7 @@ class Span:
 
 def is_receiving(name: str) -> bool:
     """Whether a consumer of this name waits for messages. Earlier conventions say that only in the name."""
-    return not _RECEIVING.isdisjoint(name.split())
+    return "receive" in name.lower() or "poll" in name.lower().split()
 
 
 def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = None) -> Recording:

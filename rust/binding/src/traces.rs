@@ -98,19 +98,18 @@ fn reading<T: Send>(object: &Bound<'_, PyAny>, work: impl FnOnce(&Lines) -> Resu
     found.map_err(|Stopped| error.expect("it says why"))
 }
 
+/// Takes the spans of a trace, and the links to them.
+type EachTrace<'a> = dyn FnMut(&[Span], &[Span]) -> Result<bool, Stopped> + 'a;
+
 /// Reads all files, and calls `each` with the spans of each trace, and with the links to them. If it returns `false`, the object
 /// gets the spans. Returns the number of traces that were divided.
-fn traces(
-    lines: &Lines,
-    files: u16,
-    each: &mut dyn FnMut(&[Span], &[Span]) -> Result<bool, Stopped>,
-) -> Result<u64, Stopped> {
+fn traces(lines: &Lines, files: u16, each: &mut EachTrace) -> Result<u64, Stopped> {
     let mut each = |all: &[Span]| {
         let is_link = |span: &Span| span.kind == LINK;
         let parts: Option<(Vec<Span>, Vec<Span>)> =
             all.iter().any(is_link).then(|| all.iter().copied().partition(is_link));
-        let (links, trace) = parts.as_ref().map_or((&[][..], all), |(links, trace)| (links, trace));
-        if trace.is_empty() || each(trace, links)? {
+        let (linking, trace) = parts.as_ref().map_or((&[][..], all), |(linking, trace)| (linking, trace));
+        if trace.is_empty() || each(trace, linking)? {
             return Ok(());
         }
         let row = |span: &Span| {
@@ -153,11 +152,11 @@ pub(crate) fn read_edges(lines: &Bound<'_, PyAny>, files: u16, with_messages: bo
     reading(lines, |lines| {
         let mut edges = Edges { messages: with_messages.then(HashMap::new), ..Edges::default() };
         let mut common = BTreeSet::new();
-        let divided = traces(lines, files, &mut |trace, links| {
+        let divided = traces(lines, files, &mut |trace, linking| {
             let first = trace[0].file;
-            common.extend(trace.iter().chain(links).filter(|span| span.file != first).map(|span| (first, span.file)));
-            if !links.is_empty() {
-                edges.add_links(trace, links);
+            common.extend(trace.iter().chain(linking).filter(|span| span.file != first).map(|span| (first, span.file)));
+            if !linking.is_empty() {
+                edges.add_links(trace, linking);
             }
             Ok(edges.add(trace))
         })?;

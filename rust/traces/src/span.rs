@@ -55,11 +55,11 @@ pub struct Span {
 
 /// The kind of a span by its name, too: a consumer that waits for a message starts before that is sent, as no other one does.
 pub fn kind_of(kind: u8, name: &str) -> u8 {
-    if kind == CONSUMER && name.split_whitespace().any(|word| matches!(word, "receive" | "poll")) {
-        RECEIVER
-    } else {
-        kind
-    }
+    let is_receiving = || {
+        let name = name.to_ascii_lowercase();
+        name.contains("receive") || name.split_whitespace().any(|word| word == "poll")
+    };
+    if kind == CONSUMER && is_receiving() { RECEIVER } else { kind }
 }
 
 /// The hash of a name and of events with their times, which distinguishes reports about one span.

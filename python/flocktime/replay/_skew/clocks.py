@@ -76,8 +76,8 @@ class Clocks:
             last = sorted(sample.values())[:enough][-1]  # a hash: those below it are a fair choice
             self.calls[a, b] += [call for call, hashed in sample.items() if hashed <= last]
 
-    def seen(self, clock: str, known: Placed) -> tuple[list[Call], list[Call]]:
-        """The calls from known clocks, and those to them, by the right time."""
+    def seen(self, clock: str, known: Placed, *, lenient: bool = True) -> tuple[list[Call], list[Call]]:
+        """The calls from known clocks, and those to them, by the right time. ``lenient`` allows for the resolution of clocks."""
         incoming: list[Call] = []
         outgoing: list[Call] = []
         near = self.partners[clock] & known.keys()
@@ -86,7 +86,7 @@ class Clocks:
             segments = known[partner]
             doubt = max(map(fits.uncertainty, segments), default=0)
             for one, other, sign, found in ((partner, clock, 1, incoming), (clock, partner, -1, outgoing)):
-                late, early = self.unit[other] + doubt, 2 * self.unit[one] + doubt
+                late, early = lenient * self.unit[other] + doubt, lenient * 2 * self.unit[one] + doubt
                 for cause_ns, request, response in self.calls.get((one, other), ()):
                     at = cause_ns if one == partner else cause_ns + request
                     moved = _moved_by(segments, at) if segments else 0
@@ -124,9 +124,13 @@ class Clocks:
         }
         found = placed.copy()
         for clock, segments in placed.items():
-            best = fits.fitted(*self.seen(clock, exact)) if len(segments) == 1 and not segments[0].slope else []
-            if len(best) == 1 and not best[0].slope:
-                found[clock] = [segments[0]._replace(by_ns=best[0].by_ns)]
+            if len(segments) != 1 or segments[0].slope:
+                continue
+            for lenient in (False, True):  # the resolution widens one side more, so the middle is better without it
+                best = fits.fitted(*self.seen(clock, exact, lenient=lenient))
+                if len(best) == 1 and not best[0].slope:
+                    found[clock] = [segments[0]._replace(by_ns=best[0].by_ns)]
+                    break
         return found
 
     def waits(self, known: Placed) -> float:

@@ -8,7 +8,7 @@ from flocktime.replay._skew.clocks import ASSUMPTION, clocks_of
 from flocktime.replay._skew.evidence import Evidence
 from flocktime.replay._skew.fits import MAX_STALL_NS, MIN_CALLS, RESPONSE_TOLERANCE_NS
 from flocktime.replay._skew.messages import Messages
-from flocktime.replay._skew.offsets import Offsets, is_same, milliseconds, solve
+from flocktime.replay._skew.offsets import Offsets, is_same, milliseconds, named, solve
 from flocktime.replay._skew.order import OrderCheck
 
 
@@ -26,14 +26,36 @@ def decide(evidence: Evidence, messages: Messages, reference: str | None) -> Off
             offsets.notes = [note for note in offsets.notes if not note.startswith(ASSUMPTION)]
         return offsets
 
-    offsets = checked(reference)
+    if reference is None or _is_informative(evidence, reference):
+        offsets = checked(reference)
+    else:
+        offsets = checked(None)
+        if not offsets.moves.keys().isdisjoint(named(evidence, reference)):
+            offsets = checked(reference)
+        elif offsets.moves or offsets.doubtful:
+            offsets.notes.append(
+                f"no call with a response connects {reference} to another clock, so it decides nothing"
+            )
     if not offsets.moves and not offsets.doubtful:
         _doubt_small_offsets(offsets, evidence, messages)
     elif offsets.doubtful and reference is None:
-        helpful = [name for name in _references(evidence, offsets) if checked(name).moves.keys() - offsets.moves.keys()]
+        names = [name for name in _references(evidence, offsets) if _is_informative(evidence, name)]
+        helpful = [name for name in names if checked(name).moves.keys() - offsets.moves.keys()]
         advice = "; ".join(f"if {name} is right, use --reference {name}" for name in helpful)
         offsets.notes.append(advice or "--reference would not decide this. More traces may")
     return offsets
+
+
+def _is_informative(evidence: Evidence, reference: str) -> bool:
+    """Whether it helps to know that these clocks are right. A message that is in order does not show that two clocks agree."""
+    clock_of = clocks_of(evidence)
+    right = {clock_of[process] for process in named(evidence, reference)}
+    return any(
+        response_ns is not None or request_ns < 0
+        for (cause, effect), edges in evidence.edges.items()
+        if (clock_of[cause] in right) != (clock_of[effect] in right)
+        for _, request_ns, response_ns in edges
+    )
 
 
 def _solve_few_calls(evidence: Evidence, reference: str | None) -> Offsets:

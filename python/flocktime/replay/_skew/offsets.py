@@ -110,7 +110,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     -39950000
     """
     clock_of = clocks_of(evidence)
-    right = set() if reference is None else {clock_of[process] for process in _named(evidence, reference)}
+    right = set() if reference is None else {clock_of[process] for process in named(evidence, reference)}
     clocks = Clocks(evidence, clock_of)
     found = Offsets()
     left = set(clocks.partners)
@@ -183,7 +183,7 @@ class _Group:
             unchecked |= clocks.partners[clock] & wrong.keys() - self.doubtful.keys()  # this was evidence against them
 
 
-def _named(evidence: Evidence, name: str) -> list[str]:
+def named(evidence: Evidence, name: str) -> list[str]:
     """The processes that have this name, or whose service, host or node has it. Raises ``ValueError`` if there are none."""
     known = {process: (process, each.clock, *each.aliases) for process, each in evidence.processes.items()}
     if found := [process for process, names in known.items() if name and name in names]:

@@ -69,9 +69,8 @@ class OrderCheck:
             if better := next((moves for moves in adjustments if self._counts(moves)[pair] <= self.before[pair]), None):
                 offsets.moves = better
             else:
-                harm = (
-                    f"would put {after[pair] - self.before[pair]:,} more calls from {pair[0]} to {pair[1]} out of order"
-                )
+                harm = f"would put more calls from {pair[0]} to {pair[1]} out of order"
+                harm += f", {after[pair]:,} instead of {self.before[pair]:,}"
                 _drop(offsets, self._less_useful(offsets.moves, pair), harm)
         if sum(after.values()) >= sum(self.before.values()):
             while offsets.moves:

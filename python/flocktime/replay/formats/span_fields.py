@@ -94,7 +94,7 @@ _HOSTS: Final = ("hostname", "host.name", "ip", "k8s.pod.name", "service.instanc
 _MACHINES: Final = ("k8s.node.name", "host.id")
 _NAMESPACES: Final = ("service.namespace", "k8s.namespace.name")
 #: What a span does with messages, by the present and by earlier conventions of OpenTelemetry.
-_OPERATION: Final = ("messaging.operation.type", "messaging.operation")
+_OPERATION: Final = ("messaging.operation.type", "messaging.operation", "messaging.operation.name")
 _BROKER: Final = "messaging.system"
 
 #: The attributes in which a client names what it calls, by the present and by earlier conventions of OpenTelemetry.
@@ -282,7 +282,7 @@ class SpanReader:
         )
         origin, namespace = self._process_of(value, process, trace)
         kind, name = self._kind(value, tags), self._text(value, _NAME) or "(unnamed)"
-        waits = first_text(tags, _OPERATION) == "receive" or (kind == "CONSUMER" and is_receiving(name))
+        waits = first_text(tags, _OPERATION) in ("receive", "poll") or (kind == "CONSUMER" and is_receiving(name))
         return Span(
             line=line,
             trace=trace,
