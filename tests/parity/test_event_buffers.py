@@ -19,8 +19,9 @@ from tests.support import MAX_NODE, NOW_US
 
 Fields = tuple[int, int, int, int]  # physical_us, logical, node, epoch
 
-#: The complete class, once on each backend.
-WHOLE = [type("EventBuffer", (backend.EventBuffer,), dict(vars(EventBuffer))) for backend in BACKENDS]
+#: The complete class, once on each backend. Its ``__new__`` calls ``super()``, which works only in the class itself.
+METHODS = {name: member for name, member in vars(EventBuffer).items() if name != "__new__"}
+WHOLE = [type("EventBuffer", (backend.EventBuffer,), METHODS) for backend in BACKENDS]
 
 
 class Pair:

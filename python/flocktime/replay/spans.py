@@ -30,7 +30,17 @@ from flocktime.replay._origins import Origin, assign_clocks, clock_at, process_n
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay.recording import Edge, EdgeKind, Event, Recording
 
-__all__ = ["Note", "Span", "clock_at", "distinct_reports", "on_cycles", "process_names", "record"]
+__all__ = [
+    "Note",
+    "Span",
+    "clock_at",
+    "distinct_reports",
+    "is_receiving",
+    "on_cycles",
+    "process_names",
+    "record",
+    "record_with_counts",
+]
 
 #: The labels of a span's start and end, by its kind.
 _LABELS: Final = {
@@ -320,7 +330,9 @@ class _Operations:
         linking = [each for each in chain.from_iterable(self._by_key.values()) if each.span.links]
         if not linking:
             return []
-        by_short_key = {(trace[-16:], own): found for (trace, own), found in self._by_key.items()}
+        by_short_key: dict[SpanKey, list[_Operation]] = defaultdict(list)
+        for (trace, own), operations in self._by_key.items():
+            by_short_key[trace[-16:], own] += operations
         links: dict[tuple[object, ...], tuple[_Operation, _Operation, _Moment]] = {}  # repeated ones count once
         for consumer in linking:
             for trace, own in consumer.span.links:

@@ -21,7 +21,7 @@ from flocktime.stream.outcomes import Aside, Pane
 if TYPE_CHECKING:
     from flocktime.stream.run import Run
 
-__all__ = ["is_buffer", "panes", "panes_async"]
+__all__ = ["described_aside", "is_buffer", "log_some", "panes", "panes_async", "remedy_for"]
 
 #: After so many seconds of silence, an event buffer's watermark moves the log clock.
 TICK_S: Final = 0.1

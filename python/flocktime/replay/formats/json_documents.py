@@ -13,7 +13,17 @@ from typing import Any, Final, NamedTuple, TypeAlias
 
 from flocktime.replay.recording import LogError, quoted
 
-__all__ = ["DECODER", "LINE", "Document", "InvalidJson", "added_by_escapes", "described", "documents", "valid_escapes"]
+__all__ = [
+    "DECODER",
+    "LINE",
+    "Document",
+    "InvalidJson",
+    "JsonText",
+    "added_by_escapes",
+    "described",
+    "documents",
+    "valid_escapes",
+]
 
 #: The name under which an object of a document with several lines has its own line. No format uses it.
 LINE: Final = "{"
