@@ -146,13 +146,15 @@ class Kept(logging.Handler):
 
 def log_records(random: Random, folder: Path) -> None:
     """No record is lost while others fork, flush and create handlers, and the lines are in order."""
-    logger, kept = logging.Logger("tests"), (Kept(), Kept())
+    loggers, kept = (logging.Logger("tests"), logging.Logger("tests")), (Kept(), Kept())
     buffered = EventBufferHandler(EventBuffer(EVENTS, overflow="block"), [kept[1]])
-    logger.handlers = [TimestampHandler(Clock(), [kept[0]]), buffered]
+    loggers[0].addHandler(TimestampHandler(Clock(), [kept[0]]))
+    loggers[1].addHandler(buffered)  # on the same logger, it would keep the timestamps of the first handler
 
     def log() -> None:
         for number in range(EVENTS):
-            logger.warning("%d", number)
+            for logger in loggers:
+                logger.warning("%d", number)
 
     def disturb() -> None:
         for _ in range(EVENTS // 10):
@@ -163,7 +165,8 @@ def log_records(random: Random, folder: Path) -> None:
         def child() -> bool:
             for each in kept:
                 each.lines.clear()
-            logger.warning("child")
+            for logger in loggers:
+                logger.warning("child")
             buffered.flush()
             return all([message for _, message in each.lines] == ["child"] for each in kept)
 
