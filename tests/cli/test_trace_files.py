@@ -167,6 +167,12 @@ def test_replay_keeps_its_output_if_nothing_was_read() -> None:
     assert Path("merged.jsonl").read_text() == "earlier"
 
 
+def test_replay_writes_text_under_any_name() -> None:
+    """Only ``deskew`` compresses its output."""
+    assert main(["replay", str(shop().written(Path())), "--output", "merged.gz"]) == 0
+    assert Path("merged.gz").read_bytes().startswith(b'{"')
+
+
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
 @pytest.mark.parametrize("command", ["deskew", "replay"])

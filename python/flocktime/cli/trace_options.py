@@ -63,15 +63,19 @@ def _copy(pipe: Path, copy: Path, most: Limits | None) -> None:
     is_unlimited, size = False, 0
     with nullcontext(sys.stdin.buffer) if pipe == STDIN else pipe.open("rb") as source, copy.open("wb") as target:
         while (is_unlimited or size <= (most or Limits()).max_mib << 20) and (piece := source.read(1 << 20)):
-            is_unlimited = (
-                is_unlimited or (not size and is_compressed(piece)) or (most is None and b'"resourceSpans"' in piece)
-            )
+            if not size and is_compressed(piece):
+                is_unlimited = True  # a cut archive would look like a shorter log
+            elif most is None and b'"resourceSpans"' in piece:
+                is_unlimited = True  # OTLP lines may have any size
             size += target.write(piece)
 
 
 @contextmanager
-def complete_file(path: Path | None) -> Iterator[Callable[[bytes], object]]:
-    """Writes a file that appears when it is complete, or standard output, a pipe or a device."""
+def complete_file(path: Path | None, *, may_compress: bool = True) -> Iterator[Callable[[bytes], object]]:
+    """Writes a file that appears when it is complete, or standard output, a pipe or a device.
+
+    With ``may_compress``, a file whose name ends with ``.gz`` is compressed.
+    """
     if path is None or (path.exists() and not path.is_file()):
         with nullcontext(sys.stdout.buffer) if path is None else path.open("wb") as file:
             yield file.write
@@ -79,7 +83,7 @@ def complete_file(path: Path | None) -> Iterator[Callable[[bytes], object]]:
     path = path.resolve()  # a link remains one
     part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
-        with gzip.open(part, "wb") if path.suffix == ".gz" else part.open("wb") as file:
+        with gzip.open(part, "wb") if may_compress and path.suffix == ".gz" else part.open("wb") as file:
             yield file.write
         if path.exists():
             shutil.copymode(path, part)

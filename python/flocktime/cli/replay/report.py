@@ -174,7 +174,7 @@ def _suspect(suspect: Suspect) -> dict[str, Any]:
 def write_merged(outcomes: list[Outcome], path: Path) -> None:
     """Write the events of all files in the order of their timestamps, one JSON object a line."""
     ordered = [result.ordered() for _, result in outcomes if isinstance(result, ReplayResult)]
-    with complete_file(path) as write:
+    with complete_file(path, may_compress=False) as write:
         for timestamp, event in merge(*ordered, key=itemgetter(0)):
             wall = None if event.wall_us is None else _EPOCH + timedelta(microseconds=event.wall_us)
             row = {
