@@ -220,3 +220,43 @@ def test_three_reasons_to_change_nothing(tmp_path: Path) -> None:
     assert all(
         find_correction([tmp_path / "traces.jsonl"], reference=name).out_of_order == (20, 0) for name in references
     )
+
+
+@pytest.mark.parametrize("reference", [None, "api", "worker"])
+@pytest.mark.parametrize("delay_ms", [50, 5000])
+def test_delayed_jobs_move_nothing_without_host_names(tmp_path: Path, delay_ms: int, reference: str | None) -> None:
+    """The client does not wait for a job, so it takes no longer if the job starts later."""
+    scene, api, worker = Scene(), Process("api"), Process("worker")
+    for number in range(40):
+        at = number * 7000 + scene.random.random()
+        client = scene.span(api, None, CLIENT, at, at + scene.random.uniform(8, 10))
+        starts = at + delay_ms + scene.random.uniform(0, 3)
+        scene.span(worker, client, SERVER, starts, starts + 2)
+    correction, errors_ms = scene.corrected(tmp_path, reference)
+    assert not any(errors_ms)
+    assert any("worker seems to run delayed jobs" in line for line in correction.report())
+
+
+def test_calls_to_a_server_that_is_ahead_are_rarely_taken_for_jobs(tmp_path: Path) -> None:
+    """Independent latencies are correlated only by chance."""
+    missed = 0
+    for seed in range(100):
+        scene = Scene(seed)
+        for number in range(20):
+            scene.call(Process("api"), Process("stock", 5000), None, number * 700 + scene.random.random())
+        missed += not find_correction([scene.written(tmp_path)]).moved
+    assert missed <= 1
+
+
+@pytest.mark.parametrize("ahead_ms", [(-40, 0), (0, 40), (0, -3000), (3000, 0)])
+def test_a_consumer_decides_between_two_clocks(tmp_path: Path, ahead_ms: tuple[int, int]) -> None:
+    """Its fastest messages take almost no time only if the wrong clock is corrected."""
+    scene, shop, stock = Scene(), Process("shop", ahead_ms[0]), Process("stock", ahead_ms[1])
+    for number in range(60):
+        at = number * 500 + scene.random.random()
+        request = scene.span(shop, None, SERVER, at, at + 20)
+        scene.call(shop, stock, request, at + 1)
+        sent = scene.span(shop, request, PRODUCER, at + 10, at + 11)
+        received = at + 10.3 + scene.random.expovariate(0.2)
+        scene.span(Process("mail"), sent, CONSUMER, received, received + 2)
+    assert max(map(abs, scene.corrected(tmp_path)[1])) < 2

@@ -18,12 +18,16 @@ from typing import Final, TypeAlias
 from flocktime.replay._skew import fits
 from flocktime.replay._skew.evidence import Evidence, Sampled, sampled
 from flocktime.replay._skew.fits import MIN_CALLS, Call, Segment
+from flocktime.replay._skew.jobs import are_jobs
 
 #: So many calls from one clock to another are enough, or so many from all of its partners together.
 CALLS_PER_PAIR: Final = 256
 CALLS_PER_CLOCK: Final = 1024
 #: So many clocks are taken as right, one after the other, to find out which of them are.
 MAX_PLACEMENTS: Final = 8
+
+#: A placement loses against another one in which the fastest messages are so many times faster.
+MESSAGE_RATIO: Final = 10
 
 #: Begins the note on which of two clocks counts as right.
 ASSUMPTION: Final = "this assumes that"
@@ -58,12 +62,13 @@ class Clocks:
         self.answered: dict[str, set[str]] = defaultdict(set)  # partners with calls that were answered
         self.unit: dict[str, int] = defaultdict(int)  # minus one
         self.roots: dict[str, int] = defaultdict(int)
+        self.jobs: set[tuple[str, str]] = set()  # clients, and servers for which they do not wait
         for process, counters in evidence.processes.items():
             clock = clock_of[process]
             self.unit[clock] = max(self.unit[clock], counters.early_ns)
             self.roots[clock] += counters.roots
         between = [(clock_of[a], clock_of[b], sampled(edges)) for (a, b), edges in evidence.edges.items()]
-        between = [(a, b, sample) for a, b, sample in between if a != b]
+        between = [(a, b, self._without_jobs(a, b, sample)) for a, b, sample in between if a != b]
         for a, b, sample in between:
             self.partners[a].add(b)
             self.partners[b].add(a)
@@ -75,6 +80,13 @@ class Clocks:
             enough = max(MIN_CALLS, min(CALLS_PER_PAIR, CALLS_PER_CLOCK // partners))
             last = sorted(sample.values())[:enough][-1]  # a hash: those below it are a fair choice
             self.calls[a, b] += [call for call, hashed in sample.items() if hashed <= last]
+
+    def _without_jobs(self, client: str, server: str, sample: dict[Sampled, int]) -> dict[Sampled, int]:
+        """The edges, without their responses if these are only the ends of delayed jobs."""
+        if not are_jobs(sample, self.unit[client] + self.unit[server]):
+            return sample
+        self.jobs.add((client, server))
+        return {(cause_ns, request_ns, None): hashed for (cause_ns, request_ns, _), hashed in sample.items()}
 
     def seen(self, clock: str, known: Placed, *, lenient: bool = True) -> tuple[list[Call], list[Call]]:
         """The calls from known clocks, and those to them, by the right time. ``lenient`` allows for the resolution of clocks."""
@@ -144,6 +156,16 @@ class Clocks:
                         total += abs(request + by_ns) + abs(response - by_ns)
         return total
 
+    def fastest_messages(self, known: Placed) -> float:
+        """How long the fastest message of each pair without answers took if the corrections are right, in total."""
+        total = 0.0
+        for clock, segments in known.items():
+            for partner in self.partners[clock] & known.keys() - self.answered[clock]:
+                messages = self.seen(clock, {partner: known[partner]})[0]
+                if len(messages) >= MIN_CALLS:
+                    total += abs(min(request + fits.correction(segments, at) for at, request, _ in messages))
+        return total
+
     def is_blamed(self, clock: str, placed: Placed) -> bool:
         """Whether most partners say that a clock is wrong while it shows the times that are corrected.
 
@@ -186,8 +208,15 @@ class Clocks:
         """Of placements with equally many corrections, those in which calls take little time."""
         best, *_ = ordered = sorted(placements, key=self.waits)
         if all(fits.is_probable(segments, *self.seen(clock, best)) for clock, segments in corrected(best).items()):
-            return [placed for placed in ordered if self.waits(placed) <= 2 * self.waits(best)]
+            return self._with_fastest_messages(
+                [placed for placed in ordered if self.waits(placed) <= 2 * self.waits(best)]
+            )
         return ordered
+
+    def _with_fastest_messages(self, placements: list[Placed]) -> list[Placed]:
+        """A message may wait for any time, but only by coincidence for just the offset between two other clocks."""
+        best = min(map(self.fastest_messages, placements)) + fits.CLUSTER_NS
+        return [placed for placed in placements if self.fastest_messages(placed) <= MESSAGE_RATIO * best]
 
     def _with_right_roots(self, placements: list[Placed]) -> list[Placed]:
         """Of two clocks, that which starts more traces counts as right."""

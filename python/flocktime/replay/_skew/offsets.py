@@ -113,6 +113,10 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     right = set() if reference is None else {clock_of[process] for process in named(evidence, reference)}
     clocks = Clocks(evidence, clock_of)
     found = Offsets()
+    found.notes += [
+        f"{server} seems to run delayed jobs, for which {client} does not wait: their ends say nothing about clocks"
+        for client, server in sorted(clocks.jobs)
+    ]
     left = set(clocks.partners)
     while left:
         placed, *rivals = [clocks.placed(right)] if right & left else clocks.solutions(left)
