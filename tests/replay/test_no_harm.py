@@ -237,6 +237,16 @@ def test_delayed_jobs_move_nothing_without_host_names(tmp_path: Path, delay_ms: 
     assert any("worker seems to run delayed jobs" in line for line in correction.report())
 
 
+def test_jobs_that_are_longer_than_their_clients_move_nothing(tmp_path: Path) -> None:
+    """A few of them are short enough to look like answers, even if the delay is constant."""
+    scene = Scene()
+    for number in range(100):
+        at = number * 700 + scene.random.random()
+        client = scene.span(Process("api"), None, CLIENT, at, at + 1)
+        scene.span(Process("worker"), client, SERVER, at + 40, at + 40 + (5 if number % 10 else 0.5))
+    assert not any(scene.corrected(tmp_path)[1])
+
+
 def test_calls_to_a_server_that_is_ahead_are_rarely_taken_for_jobs(tmp_path: Path) -> None:
     """Independent latencies are correlated only by chance."""
     missed = 0

@@ -9,7 +9,7 @@ grows. The two latencies of real calls are independent, or grow together under l
 from __future__ import annotations
 
 from bisect import bisect_left
-from collections.abc import Iterable, Sequence
+from collections.abc import Collection, Sequence
 from itertools import pairwise
 from math import sqrt
 from statistics import correlation, median
@@ -19,21 +19,27 @@ from flocktime.replay._skew.evidence import Sampled
 
 #: Fewer calls show no correlation.
 MIN_JOBS: Final = 6
+#: If most servers work longer than their clients wait, the others fit into their clients only by chance.
+MIN_ANSWERED_SHARE: Final = 1 / 3
 #: The latencies of jobs have a rank correlation below this value, and it is so many standard errors from zero. Successive changes
 #: are not independent, so four of these errors are about three true ones.
 MAX_CORRELATION: Final = -0.3
 STANDARD_ERRORS: Final = 4
 
 
-def are_jobs(calls: Iterable[Sampled], resolution_ns: int) -> bool:
+def are_jobs(calls: Collection[Sampled], resolution_ns: int) -> bool:
     """Whether the servers that ended after their clients are jobs, for which those plainly did not wait.
 
     A coarse clock also adds to one latency what it takes from the other, so the requests must vary by more than its resolution.
     """
     answered = [(at, request, response) for at, request, response in calls if response is not None]
     late = sorted((at, request, response) for at, request, response in answered if response < 0)
+    if 2 * len(late) <= len(answered) or len(calls) < MIN_JOBS:
+        return False
+    if len(answered) < MIN_ANSWERED_SHARE * len(calls):
+        return True
     changes = _changes(late)
-    if 2 * len(late) <= len(answered) or len(changes) < MIN_JOBS - 1:
+    if len(changes) < MIN_JOBS - 1:
         return False
     requests, responses = zip(*changes, strict=True)
     if median(map(abs, requests)) * 1000 <= resolution_ns or len(set(requests)) == 1 or len(set(responses)) == 1:
