@@ -91,11 +91,11 @@ def pytest_pyfunc_call() -> Generator[None, object, object]:
 
 
 def _skipped_without_core() -> Generator[None, object, object]:
-    """Skip tests that use flocks, host pages or the simulator where these are missing: host pages need Linux."""
+    """Skip tests that use flocks, host pages or the simulator where these are missing: host pages need a Linux kernel."""
     try:
         return (yield)
     except flocktime.PageError as refused:
-        if refused.reason != "unsupported" or sys.platform == "linux":
+        if refused.reason != "unsupported" or (sys.platform == "linux" and "QEMU" not in str(refused)):
             raise
         pytest.skip(str(refused))
     except flocktime.CompiledBackendRequired as missing:

@@ -17,8 +17,9 @@ import pytest
 
 from flocktime import Timestamp
 
+IS_ROOT = hasattr(os, "geteuid") and os.geteuid() == 0
 #: Servers refuse to run as root.
-UNPRIVILEGED: dict[str, Any] = {"user": "nobody", "group": "nogroup", "extra_groups": []} if os.geteuid() == 0 else {}
+UNPRIVILEGED: dict[str, Any] = {"user": "nobody", "group": "nogroup", "extra_groups": []} if IS_ROOT else {}
 
 
 @pytest.fixture(scope="session")

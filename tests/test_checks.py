@@ -7,8 +7,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from tools import skips
+from tools import check_tag, skips
 
+import flocktime
 from tests import quick
 
 TESTS = """
@@ -49,3 +50,10 @@ def test_an_unexpected_skip_fails_in_ci(tmp_path: Path, capsys: pytest.CaptureFi
 def test_the_lists_of_quick_tests_name_existing_files() -> None:
     """A renamed folder would otherwise drop out of ``./check`` silently."""
     assert [name for name in (*quick.QUICK, *quick.EXCEPT) if not (quick.TESTS / name).exists()] == []
+
+
+def test_a_release_needs_the_tag_of_its_version() -> None:
+    """A forgotten version would otherwise be published under the new tag."""
+    check_tag.main(f"v{flocktime.__version__}")
+    with pytest.raises(SystemExit, match="the tag is v99.0.0"):
+        check_tag.main("v99.0.0")

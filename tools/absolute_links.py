@@ -22,4 +22,4 @@ def absolute(text: str, repository: str, tag: str) -> str:
 
 
 if __name__ == "__main__":
-    README.write_text(absolute(README.read_text(), *sys.argv[1:]))
+    README.write_text(absolute(README.read_text(encoding="utf-8"), *sys.argv[1:]), encoding="utf-8")

@@ -13,22 +13,43 @@ env:
   REPOSITORY: ${{ github.server_url }}/${{ github.repository }}
 
 jobs:
-  compiled: # manylinux, musllinux and macOS; [tool.cibuildwheel] in pyproject.toml says how
+  version:
+    runs-on: ubuntu-latest
+    steps:
+      - uses: actions/checkout@v6
+      - name: The tag is the version
+        if: github.event_name == 'push'
+        run: python3 tools/check_tag.py "$GITHUB_REF_NAME"
+
+  # [tool.cibuildwheel] in pyproject.toml says how wheels are built. Each one runs the unit and property tests, and the demo.
+  linux: # manylinux and musllinux
+    needs: version
     strategy:
       fail-fast: false
       matrix:
-        runner: [ubuntu-latest, ubuntu-24.04-arm, macos-15-intel, macos-latest]
+        runner: [ubuntu-latest, ubuntu-24.04-arm]
     runs-on: ${{ matrix.runner }}
-    steps:
+    steps: &build
       - uses: actions/checkout@v6
-      - run: python3 tools/absolute_links.py "$REPOSITORY" "$GITHUB_REF_NAME"
+      - run: python tools/absolute_links.py "$REPOSITORY" "$GITHUB_REF_NAME"
+        shell: bash
       - uses: pypa/cibuildwheel@v4.4.0
       - uses: actions/upload-artifact@v6
         with:
           name: wheels-${{ matrix.runner }}
           path: wheelhouse/*.whl
 
+  macos-and-windows:
+    needs: version
+    strategy:
+      fail-fast: false
+      matrix:
+        runner: [macos-15-intel, macos-latest, windows-latest]
+    runs-on: ${{ matrix.runner }}
+    steps: *build
+
   pure: # for everything else
+    needs: version
     runs-on: ubuntu-latest
     steps:
       - uses: actions/checkout@v6
@@ -62,10 +83,12 @@ jobs:
           path: dist
       - run: pip install --no-index --only-binary flocktime --find-links dist flocktime
       - run: python -P tools/try_wheel.py pure
+      - run: flocktime replay --sample # the demo needs the compiled core
 
-  publish: # what was built and works. Run the failed jobs again to add the others.
-    needs: [compiled, pure, try-pure]
-    if: ${{ !cancelled() && github.event_name == 'push' }}
+  # Only if every job has passed: where a compiled wheel is missing, pip would install the pure one without a word.
+  publish:
+    needs: [linux, macos-and-windows, pure, try-pure]
+    if: github.event_name == 'push'
     runs-on: ubuntu-latest
     environment: pypi
     permissions:
@@ -76,8 +99,4 @@ jobs:
           pattern: wheels-*
           path: dist
           merge-multiple: true
-      - if: needs.try-pure.result != 'success'
-        run: rm -f dist/*-none-any.whl
       - uses: pypa/gh-action-pypi-publish@release/v1
-        with:
-          skip-existing: true

@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+import time
 from itertools import pairwise
 
 import pytest
@@ -9,6 +11,7 @@ import pytest
 from flocktime import Clock
 from flocktime.testing import ManualSource
 from tests.support import HORIZON_US, NOW_US, stamp
+from tests.unit.flocks import until
 
 WINDOW_US = 100_000
 JUMP_US = 10_000
@@ -123,3 +126,15 @@ def test_a_clock_that_starts_in_1970() -> None:
     stamps.append(clock.now())
     assert stamps == [stamp(0, 1, node=1), stamp(0, 2, node=1), stamp(NOW_US, 0, node=1)]
     assert _jumps(clock) == (0, 1)
+
+
+@pytest.mark.skipif(sys.platform != "win32", reason="only Windows has a coarse wall clock")
+def test_the_steps_of_a_coarse_clock_are_no_jumps() -> None:
+    """Before Python 3.13, ``time.time_ns`` of Windows is up to 15.6 ms behind, which is more than the threshold for a jump."""
+    behind_ns = iter([0, 15_600_000, 0, 15_600_000])
+    clock = Clock(source=lambda: time.time_ns() - next(behind_ns))
+    for _ in range(4):
+        ends = time.perf_counter() + 0.15  # a comparison is due every 0.1 s
+        clock.now()
+        until(lambda: time.perf_counter() > ends)  # noqa: B023
+    assert _jumps(clock) == (0, 0)

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import gc
 import json
+import sys
 import weakref
 
 import pytest
@@ -61,3 +62,20 @@ def test_peers_of_another_address_family() -> None:
         until(lambda: flock.status().io["unsupported_peers"] == 1)
         flock.set_peers([])
         until(lambda: flock.status().io["unsupported_peers"] == 0)
+
+
+def test_a_pause_in_status_is_no_lead() -> None:
+    """Another thread may take timestamps while ``status()`` is held up between two of its lines."""
+    with Flock("127.0.0.1:0") as flock:
+
+        def take_timestamp(*_: object) -> object:
+            flock.clock.now()
+            return take_timestamp
+
+        before = sys.gettrace()
+        sys.settrace(take_timestamp)
+        try:
+            status = flock.status()
+        finally:
+            sys.settrace(before)
+    assert status.timestamps_ahead_us == 0

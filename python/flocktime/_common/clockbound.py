@@ -43,8 +43,8 @@ class ClockBoundError(_FileError):
     Attributes:
         path: the file.
         reason: ``"os"`` (the operating system refuses), ``"size"``, ``"foreign"`` (another kind of file), ``"version"``,
-            ``"unwritten"`` (the daemon has not written it yet), ``"unsettled"`` (the daemon does not finish writing) or
-            ``"damaged"``.
+            ``"unwritten"`` (the daemon has not written it yet), ``"unsettled"`` (the daemon does not finish writing),
+            ``"damaged"`` or ``"unsupported"`` (on Windows).
     """
 
 
@@ -57,6 +57,8 @@ class ClockBound:
         if not is_on_os_clock:
             raise TypeError("clockbound needs a clock on the OS clock, or on a flock's time over it")
         self._path = file_path("clockbound", path)
+        if not hasattr(os, "pread"):
+            raise _clockbound(self._path, "unsupported")
         self._read()
 
     def bounded_reading(self) -> Reading:
@@ -141,6 +143,7 @@ def _clockbound(path: str | os.PathLike[str], why: str, number: int = 0) -> Cloc
         "unwritten": "the daemon has not written it yet",
         "unsettled": "the daemon does not finish writing it",
         "damaged": "it contains impossible values",
+        "unsupported": "ClockBound needs Linux. Leave out clockbound=, or use a source with error_ns()",
     }[why]
     errno = number if why == "os" and number else None
     return ClockBoundError(f"cannot use the ClockBound file {path}: {complaint}", path=path, reason=why, errno=errno)

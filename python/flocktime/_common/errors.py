@@ -347,7 +347,8 @@ _HEADER_REASONS = {
 def compiled_backend_required_error(feature: str) -> CompiledBackendRequired:
     return CompiledBackendRequired(
         f"{feature} needs the compiled backend, and this is the pure-Python one. Unset FLOCKTIME_PURE if it is set. Otherwise "
-        "install Rust (https://rustup.rs), and then, in a copy of the repository: pip install --force-reinstall ."
+        "use a compiled wheel (Linux, macOS or Windows), or install Rust (https://rustup.rs), and then, in a copy of the "
+        "repository: pip install --force-reinstall ."
     )
 
 

@@ -18,10 +18,11 @@ if TYPE_CHECKING:
     #: Nanoseconds since 1970, and their error bound; ``None``: unknown.
     Reading = tuple[int, ErrorBound | None]
 
-#: Why the kernel does not tell the error bound of the OS clock to some services of systemd.
+#: Why the kernel does not tell the error bound of the OS clock to some processes.
 KERNEL_REFUSES = (
     "this process may not call adjtimex, which tells the error of the OS clock. "
-    "In a unit of systemd, allow adjtimex and clock_adjtime in SystemCallFilter=, and remove ProtectClock=yes"
+    "Emulators and sandboxes may not have that call. In a unit of systemd, allow adjtimex and clock_adjtime in "
+    "SystemCallFilter=, and remove ProtectClock=yes"
 )
 
 

@@ -57,7 +57,7 @@ def page_error(path: str, why: str, what: str, number: int) -> PageError:
         "unshared": "other processes use it, and this one has no access to their shared memory in /dev/shm. Give their "
         "containers the same /dev/shm and their users the same group, or end the other processes",
         "taken": f"process {number} already publishes time on it; only one flock member per host may",
-        "unsupported": f"it needs {what}",
+        "unsupported": f"it needs {what}. Without a page, give each process a Clock or a Flock of its own",
     }[why]
     errno = number if why == "os" and number else None
     return PageError(f"cannot use the host page {path}: {complaint}", path=path, reason=why, errno=errno)

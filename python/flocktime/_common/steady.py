@@ -12,7 +12,8 @@ TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-_os_monotonic_ns = (time.monotonic_ns,)  # for Windows; freezegun does not look into tuples
+# For Windows, where ``time.monotonic_ns`` has steps of 15.6 ms before Python 3.13. freezegun does not look into tuples.
+_os_monotonic_ns = (time.perf_counter_ns,)
 
 
 def monotonic_ns() -> int:

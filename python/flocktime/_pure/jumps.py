@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+import sys
+
 from flocktime._common.errors import NotReady
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
@@ -14,6 +16,8 @@ if TYPE_CHECKING:
 WINDOW_US: Final = 100_000
 #: A jump is larger than this, after 500 ppm of the elapsed time are subtracted: NTP slews a clock at that rate.
 JUMP_US: Final = 10_000
+#: On Windows, the wall clock of Python advances in steps of this size before 3.13.
+COARSE_STEP_US: Final = 15_625 if sys.platform == "win32" else 0
 SLEW_DIVISOR: Final = 2_000  # 500 ppm
 #: If a comparison takes longer, the thread was interrupted between the two readings, and they do not belong together.
 BRACKET_NS: Final = 1_000_000
@@ -46,7 +50,7 @@ class JumpWatch:
         if self._last is not None:
             elapsed = pair[1] - self._last[1]
             shift = pair[0] - self._last[0] - elapsed
-            limit = JUMP_US + elapsed // SLEW_DIVISOR
+            limit = JUMP_US + (0 if source.moved_by_hand else COARSE_STEP_US) + elapsed // SLEW_DIVISOR
             if abs(shift) > limit:
                 self._stats["backward_jumps" if shift < 0 else "forward_jumps"] += 1
                 self._jump = pair[1], shift

@@ -17,6 +17,7 @@ from flocktime import BACKEND, Clock, __version__, _backend
 from flocktime._common.former import add_keys
 from flocktime.cli import timer
 from flocktime.cli.console import number, progress_bar, require, whole, wide_console
+from flocktime.cli.platforms import clock_on_page
 from flocktime.cli.timer import Measurement, Spread, Subject
 from flocktime.integrations.headers import extract, inject
 
@@ -62,9 +63,7 @@ def run(options: argparse.Namespace) -> int:
         progress_bar("blocks", options.blocks, wanted=not options.json) as report,
     ):
         if BACKEND != "pure":
-            shared, remote = Clock.open(f"{folder}/page"), Clock().now()
-            on_page = of_clock(ON_PAGE, lambda: shared, remote)
-            subjects += [each for each in on_page if each.operation in ("now", "update", "now_many")]
+            subjects += of_page(Path(folder, "page"))
             subjects += of_backend(PURE, _backend.pure_backend())
         measured = timer.measure(
             subjects, blocks=options.blocks, budget_s=options.seconds, seed=options.seed, progress=report
@@ -84,6 +83,15 @@ def of_backend(owner: str, backend: Any) -> list[Subject]:
         Subject("push_and_pop", owner, timer.push_and_pop, (buffer.push, buffer.pop, None)),
         Subject("correction", owner, timer.call_with, (backend.correction, VOTES)),
     ]
+
+
+def of_page(path: Path) -> list[Subject]:
+    """Nothing if this system has no host pages."""
+    shared = clock_on_page(path)
+    if shared is None:
+        return []
+    on_page = of_clock(ON_PAGE, lambda: shared, Clock().now())
+    return [each for each in on_page if each.operation in ("now", "update", "now_many")]
 
 
 def of_request() -> Subject:

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from flocktime.cli.console import CommandError, check_writable, picture, require
+from flocktime.cli.platforms import Files
 from flocktime.cli.trace_options import (
     FILE_FAILED,
     NOTHING_COMPARED,
@@ -39,6 +40,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "files",
         nargs="+",
+        action=Files,
         type=input_file,
         metavar="FILE",
         help="traces as JSON, or a folder of them; -: standard input",

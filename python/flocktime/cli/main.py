@@ -25,6 +25,7 @@ from flocktime import BACKEND, CompiledBackendRequired, __version__
 from flocktime._common.arguments import similar
 from flocktime._common.former_names import OPTIONS
 from flocktime.cli.console import CommandError
+from flocktime.cli.platforms import reader_has_gone
 
 COMMANDS: Final = {
     "demo": "run services with wrong clocks, and judge the order of their events",
@@ -71,22 +72,21 @@ def main(arguments: Sequence[str] | None = None) -> int:
         sys.stdout.flush()  # an error now is reported below, but not at the interpreter's exit
         return code
     except SystemExit as end:
-        if isinstance(end.__context__, BrokenPipeError):  # rich has ended the command, because the reader has gone
+        if reader_has_gone(end.__context__):  # rich has ended the command
             return _BROKEN_PIPE
         if end.code == 2 and "status" in arguments[:1]:
             raise SystemExit(FAILED) from None
         raise
     except KeyboardInterrupt:
         return 128 + signal.SIGINT
-    except BrokenPipeError:  # the reader has gone
-        _discard_output()
-        return _BROKEN_PIPE
     except CommandError as error:
         print(f"{name}: {error}", file=sys.stderr)
         return error.code
     except (CompiledBackendRequired, OSError) as error:
-        print(f"{name}: {error}", file=sys.stderr)
         _discard_output()
+        if reader_has_gone(error):
+            return _BROKEN_PIPE
+        print(f"{name}: {error}", file=sys.stderr)
         code = code_of_os_error if isinstance(error, OSError) else FAILED
     except Exception:
         traceback.print_exc()

@@ -16,6 +16,7 @@ from flocktime._logs.files import UnreadableLog, read_blocks
 from flocktime._logs.keys import LogKeys
 from flocktime._logs.sorting import Sorter
 from flocktime.cli.console import CommandError
+from flocktime.cli.platforms import Files
 
 DESCRIPTION: Final = """\
 Print the logs of several services as one, in causal order, with the name of its file before each line. The lines need timestamps
@@ -34,6 +35,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "logs",
         nargs="*",
+        action=Files,
         metavar="LOG",
         help="a file, also compressed with gzip, bzip2 or xz; a folder of such files; or - for standard input (the default)",
     )

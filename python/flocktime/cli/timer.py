@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
 from statistics import quantiles
-from time import get_clock_info, perf_counter_ns, thread_time_ns
+from time import perf_counter_ns, thread_time_ns
 from types import FunctionType
 from typing import Any
 
@@ -25,8 +25,18 @@ MIN_BLOCKS = 5
 MIN_LOOP_S, MAX_LOOP_S = 0.0002, 0.002
 MAX_STEPS = 10_000_000
 
+
+def _is_precise(clock_ns: Callable[[], int]) -> bool:
+    """Whether a clock sees most short loops. ``get_clock_info`` cannot tell: Windows claims 100 ns, and has steps of 15.6 ms."""
+    readings = set()
+    for _ in range(10):
+        readings.add(clock_ns())
+        sum(range(2_000))  # some microseconds
+    return len(readings) > 5
+
+
 #: The processor time of the thread, where it is precise enough: other programs may interrupt a loop.
-TIMED_BY = "thread time" if get_clock_info("thread_time").resolution <= 1e-6 else "wall time"
+TIMED_BY = "thread time" if _is_precise(thread_time_ns) else "wall time"
 clock_ns: Callable[[], int] = thread_time_ns if TIMED_BY == "thread time" else perf_counter_ns
 
 #: Takes the steps to iterate over and the subject's values. Returns the nanoseconds of all steps.

@@ -47,7 +47,7 @@ def copied_pipes(options: argparse.Namespace) -> Iterator[None]:
             if (path == STDIN and not os.path.isfile(path)) or _is_pipe(path):  # noqa: PTH113
                 copy = Path(stack.enter_context(TemporaryDirectory(prefix="flocktime-")), "pipe")
                 _copy(path, copy, limits(options))
-                options.files[number] = Copy(copy, str(path))
+                options.files[number] = Copy(copy, path.as_posix())
         yield
 
 

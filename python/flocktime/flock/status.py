@@ -309,11 +309,11 @@ def read_status(
     """The current status of a member and of the clock that follows it."""
     report = member.report()
     flock: dict[str, Any] | None = report["flock"]
+    last = clock.last  # before the time, so that a pause between the two readings does not look like a lead
     try:
         time_us = member.source() // 1000
     except NotReady:
         time_us = None
-    last = clock.last
     common = {
         "address": member.address,
         "name": name,

@@ -10,6 +10,8 @@ use crate::time_source::TimeSource;
 const WINDOW_US: u64 = 100_000;
 /// A jump is larger than this, after 500 ppm of the elapsed time are subtracted: NTP slews a clock at that rate.
 const JUMP_US: i64 = 10_000;
+/// On Windows, the source of a user may be a clock that advances in steps of 15.6 ms, such as Python's before 3.13.
+const COARSE_STEP_US: i64 = if cfg!(windows) { 15_625 } else { 0 };
 const SLEW_DIVISOR: i64 = 2_000;
 /// If a comparison takes longer, the thread was interrupted between the two readings, and they do not belong together.
 const BRACKET_NS: u64 = 1_000_000;
@@ -57,7 +59,8 @@ impl JumpWatch {
         if let Some(before) = seen.last {
             let elapsed = pair.monotonic - before.monotonic;
             let shift = pair.wall - before.wall - elapsed;
-            let limit = JUMP_US + elapsed.div_euclid(SLEW_DIVISOR);
+            let step = if source.rereadable() { 0 } else { COARSE_STEP_US };
+            let limit = JUMP_US + step + elapsed.div_euclid(SLEW_DIVISOR);
             if shift.abs() > limit {
                 count(if shift < 0 { &counters.backward_jumps } else { &counters.forward_jumps });
                 seen.jump = Some((pair.monotonic, shift));

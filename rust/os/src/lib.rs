@@ -5,4 +5,3 @@ pub mod host_page;
 pub mod kernel_clock;
 pub mod random;
 pub mod sys;
-mod threads;

@@ -1,12 +1,15 @@
-//! Operating system calls without a safe wrapper in another crate.
+//! Operating system calls that differ between platforms, or have no safe wrapper in another crate.
+
+#[cfg_attr(unix, path = "sys/unix.rs")]
+#[cfg_attr(windows, path = "sys/windows.rs")]
+mod platform;
 
 use std::fs;
-use std::num::NonZeroU64;
-use std::os::fd::AsRawFd;
-use std::sync::Once;
-use std::sync::atomic::{AtomicI32, Ordering};
 
 use flocktime_core::Counter;
+
+pub use platform::watch_forks;
+pub(crate) use platform::{ClosedInChildren, Stream, spawn_quietly, stream_pair};
 
 /// The processor's time-stamp counter.
 #[derive(Clone, Copy, Debug)]
@@ -35,80 +38,12 @@ impl Counter for Tsc {
     }
 }
 
-/// Installs a handler that increments [`flocktime_core::fork::generation`] in the child after each fork. Further calls do
-/// nothing.
-///
-/// # Panics
-///
-/// If the C library has no memory for the handler. Without it, a child would repeat timestamps of its parent.
-#[allow(unsafe_code, reason = "no safe crate wraps pthread_atfork")]
-pub fn watch_forks() {
-    static ONCE: Once = Once::new();
-
-    extern "C" fn in_child() {
-        flocktime_core::fork::entered_child();
-        close_registered();
-    }
-
-    ONCE.call_once(|| {
-        // SAFETY: `in_child` is a function without state. It only changes atomics and calls `close`, which POSIX allows in
-        // the child of a process with several threads.
-        let failed = unsafe { libc::pthread_atfork(None, None, Some(in_child)) };
-        assert_eq!(failed, 0, "pthread_atfork failed with {failed}");
-    });
-}
-
-const FREE: i32 = -1;
-
-/// Descriptors that a forked child closes, because the threads that own them do not exist there.
-static CLOSED_IN_CHILDREN: [AtomicI32; 64] = [const { AtomicI32::new(FREE) }; 64];
-
-/// While this exists, a forked child closes its copy of a descriptor. Otherwise the child would keep the parent's port in use
-/// after the parent has closed it, or keep its file locked.
-///
-/// Drop it before the descriptor is closed, and do not use the descriptor in a child. If 64 of these exist already, a further one
-/// has no effect, and a child keeps its copy.
-#[derive(Debug)]
-pub(crate) struct ClosedInChildren {
-    slot: Option<&'static AtomicI32>,
-}
-
-impl ClosedInChildren {
-    pub(crate) fn new(owner: &impl AsRawFd) -> Self {
-        watch_forks();
-        let descriptor = owner.as_raw_fd();
-        let takes =
-            |slot: &&AtomicI32| slot.compare_exchange(FREE, descriptor, Ordering::SeqCst, Ordering::SeqCst).is_ok();
-        Self { slot: CLOSED_IN_CHILDREN.iter().find(takes) }
-    }
-}
-
-impl Drop for ClosedInChildren {
-    fn drop(&mut self) {
-        if let Some(slot) = self.slot {
-            slot.store(FREE, Ordering::SeqCst);
-        }
-    }
-}
-
-/// Runs in a forked child before anything else.
-#[allow(unsafe_code, reason = "the owner of the descriptor is on the stack of a thread that the child does not have")]
-fn close_registered() {
-    for slot in &CLOSED_IN_CHILDREN {
-        let descriptor = slot.swap(FREE, Ordering::SeqCst);
-        if descriptor != FREE {
-            // SAFETY: the descriptor was open at the fork, because its owner frees the slot before closing it. The owner does not
-            // run in this process, so nothing uses or closes this number later.
-            unsafe { libc::close(descriptor) };
-        }
-    }
-}
-
 /// Sets how late the kernel may wake this thread, together with others: nanoseconds; 0: the default. Returns the former value.
+#[allow(unused_variables, reason = "only Linux has timer slack")]
 pub fn set_timer_slack(ns: u64) -> u64 {
     #[cfg(any(target_os = "linux", target_os = "android"))]
     if let Ok(before) = rustix::thread::current_timer_slack() {
-        return rustix::thread::set_current_timer_slack(NonZeroU64::new(ns)).map_or(0, |()| before);
+        return rustix::thread::set_current_timer_slack(ns.try_into().ok()).map_or(0, |()| before);
     }
     0
 }

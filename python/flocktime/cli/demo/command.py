@@ -35,7 +35,8 @@ what happens:
   oscillator beneath it are artificial. A round of the flock takes 0.1 s instead
   of a second. Each step waits for the previous one, so a busy machine takes
   longer and is judged alike. No process outlives the command, even if it is
-  killed.
+  killed. Where there are no host pages, as on macOS and Windows, each service
+  is one process.
 
 what is judged:
   order   A message was sent before it was received, and the events of a process

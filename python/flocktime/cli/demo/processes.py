@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import json
-import socket
+import subprocess
 import sys
 from asyncio.subprocess import PIPE
 from collections.abc import Callable
 from dataclasses import asdict
-from itertools import chain
 from pathlib import Path
 from typing import Any, Final
 
@@ -17,6 +16,7 @@ from flocktime.cli.console import CommandError
 from flocktime.cli.demo.plan import WORKERS, Plan
 from flocktime.cli.demo.skew import SAMPLE_S, Sample
 from flocktime.cli.host_page import remove_memory
+from flocktime.cli.platforms import clock_on_page
 
 #: No step takes that long, even on a busy machine.
 PATIENCE_S: Final = 60.0
@@ -37,11 +37,11 @@ class Services:
         self._plan = {service.name: service for service in plan.services}
         self._folder = folder
         self._tasks = tasks
-        self._listeners = {
-            name: [socket.create_server(("127.0.0.1", 0)) for _ in range(WORKERS)] for name in self._plan
-        }
-        #: The port of each worker, which stays the same when a service is restarted.
-        self.ports = {name: [each.getsockname()[1] for each in own] for name, own in self._listeners.items()}
+        #: Without host pages, the workers of a service could not share a clock. So it has only one.
+        self._has_pages = clock_on_page(folder / "trial") is not None
+        self._workers = WORKERS if self._has_pages else 1
+        #: The port of each worker that has started.
+        self.ports: dict[str, list[int]] = {name: [] for name in self._plan}
         self.nodes: dict[str, str] = {}  #: the service of each node id, in hexadecimal
         self.samples: dict[str, list[Sample]] = {name: [] for name in self._plan}
         self.latest: dict[str, Sample] = {}  #: of each running service
@@ -55,11 +55,11 @@ class Services:
     async def start(self, *names: str) -> None:
         """Start services, introduce them to the others, and let them accept requests once they are synchronised."""
         for name in names:
-            self._inputs[name] = []
-            for worker in range(WORKERS):
+            self._inputs[name], self.ports[name] = [], []
+            for worker in range(self._workers):
                 self._tasks.create_task(self._run(name, worker))
         await self.until(
-            "start", lambda: all(name in self.latest and len(self._inputs[name]) == WORKERS for name in names)
+            "start", lambda: all(name in self.latest and len(self.ports[name]) == self._workers for name in names)
         )
         self.tell(*self._inputs, peers=list(self._addresses.values()))
         await self.until("synchronise", lambda: all(self.latest[name].state == "synchronised" for name in names))
@@ -95,34 +95,33 @@ class Services:
             del self._inputs[name], self.latest[name]
 
     def close(self) -> None:
-        """Remove the memory that the processes have shared, and close the ports. All processes have ended."""
+        """Remove the memory that the processes have shared. All processes have ended."""
         for page in self._folder.iterdir():
             remove_memory(page)
-        for listener in chain.from_iterable(self._listeners.values()):
-            listener.close()
 
     async def _run(self, name: str, worker: int) -> None:
         """Collect what a process reports, and end it in any case. A process that ends without its log has failed."""
-        listener = self._listeners[name][worker].fileno()
         process = await asyncio.create_subprocess_exec(
             *(sys.executable, "-P", "-m", "flocktime.cli.demo.service", name),
             stdin=PIPE,
             stdout=PIPE,
             limit=MAX_LINE_BYTES,
-            pass_fds=[listener],
-            start_new_session=True,  # Ctrl-C in the terminal is for the parent alone
+            # Ctrl-C in the terminal is for the parent alone. Unix and Windows each ignore the other's way to say so.
+            start_new_session=True,
+            creationflags=getattr(subprocess, "CREATE_NEW_PROCESS_GROUP", 0),
         )
-        given = {**asdict(self._plan[name]), "worker": worker, "listener": listener, "ports": self.ports}
+        page = str(self._folder / name) if self._has_pages else None
         assert process.stdin is not None
         assert process.stdout is not None
-        process.stdin.write(json.dumps({**given, "page": str(self._folder / name)}).encode() + b"\n")
+        process.stdin.write(json.dumps({**asdict(self._plan[name]), "worker": worker, "page": page}).encode() + b"\n")
         self._inputs[name].append(process.stdin)
         has_log = False
         try:
             async for line in process.stdout:
                 match json.loads(line):
-                    case {"node": node, "address": address}:
+                    case {"node": node, "address": address, "port": port}:
                         self.nodes[node] = name
+                        self.ports[name].append(port)
                         if address is not None:
                             self._addresses[name] = address
                     case {"sample": sample}:

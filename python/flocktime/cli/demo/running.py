@@ -19,6 +19,7 @@ from flocktime.cli.console import CommandError
 from flocktime.cli.demo.plan import JUMP_YEAR, Plan
 from flocktime.cli.demo.processes import DemoFailed, Services
 from flocktime.cli.demo.service import CallFailed, call
+from flocktime.cli.platforms import handling, stop_signals
 
 #: Requests at the same time, and the mean pause after each: together some sixty a second.
 CONCURRENCY: Final = 8
@@ -109,9 +110,9 @@ class Run:
     async def _send_requests(self, names: Sequence[str], is_over: asyncio.Event) -> None:
         while not is_over.is_set():
             number, chain = next(self._numbers), self._draw.sample(names, VISITED)
-            ports = self.services.ports[chain[0]]
+            (_, port), *others = [(name, self._draw.choice(self.services.ports[name])) for name in chain]
             try:
-                await call(ports[number % len(ports)], {"caller": None, "message": str(number), "chain": chain[1:]})
+                await call(port, {"caller": None, "message": str(number), "chain": others})
             except CallFailed as error:
                 await asyncio.sleep(AFTERWARDS_S)  # if a service has ended, that is reported first
                 raise DemoFailed(f"request {number} ({' > '.join(chain)}) failed: {error}") from error
@@ -156,16 +157,15 @@ async def _until_signalled(work: Coroutine[Any, Any, Run]) -> Run:
     """Cancel the work on the first signal; further signals must not interrupt the cleaning up."""
     task, received = asyncio.create_task(work), list[int]()
 
-    def cancel(signum: int) -> None:
+    def cancel(signum: int, _frame: object) -> None:
         received.append(signum)
         if len(received) == 1:
-            task.cancel()
+            task.get_loop().call_soon_threadsafe(task.cancel)
 
-    for signum in (signal.SIGINT, signal.SIGTERM, signal.SIGHUP):
-        if signal.getsignal(signum) is not signal.SIG_IGN:
-            asyncio.get_running_loop().add_signal_handler(signum, cancel, signum)
+    signals = [each for each in stop_signals() if signal.getsignal(each) is not signal.SIG_IGN]
     try:
-        return await task
+        with handling(signals, cancel):
+            return await task
     except asyncio.CancelledError:
         stopped = CommandError(f"stopped by {signal.Signals(received[0]).name}, nothing was judged")
         stopped.code = 128 + received[0]

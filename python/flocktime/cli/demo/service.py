@@ -16,6 +16,7 @@ from contextlib import ExitStack, suppress
 from dataclasses import asdict
 from datetime import UTC, datetime, timedelta
 from random import Random
+from threading import Thread
 from typing import Any, Final
 
 from flocktime import Clock, Timestamp
@@ -23,6 +24,7 @@ from flocktime._backend import SkewedSource
 from flocktime._common.steady import monotonic, monotonic_ns
 from flocktime.cli.demo.plan import JUMP_YEAR, ROUND_S
 from flocktime.cli.demo.skew import SAMPLE_S, Sample
+from flocktime.cli.platforms import reader_has_gone
 from flocktime.flock import Flock
 from flocktime.integrations.headers import Received, extract, inject
 
@@ -66,7 +68,6 @@ class Service:
 
     def __init__(self, name: str, given: dict[str, Any]) -> None:
         self._name = name
-        self._ports: dict[str, list[int]] = given["ports"]
         self._source = SkewedSource(timedelta(microseconds=given["offset_us"]), given["ppm"])
         self._draw = Random()
         self.log: list[tuple[str, str, str, int, str, str | None]] = []
@@ -92,7 +93,7 @@ class Service:
                 self._record("request from", message, caller, received.timestamp, _refusal(received))
             await asyncio.sleep(self._draw.uniform(0, MAX_WORK_S))
             if chain:
-                await self._call(chain[0], f"{message}/{len(chain)}", chain[1:])
+                await self._call(f"{message}/{len(chain)}", chain)
             headers: dict[str, str] = {}
             if caller is not None:
                 self._record("response to", message, caller, inject(self.clock, headers))
@@ -102,11 +103,13 @@ class Service:
         finally:
             await _close(writer)
 
-    async def _call(self, name: str, message: str, chain: list[str]) -> None:
+    async def _call(self, message: str, chain: list[tuple[str, int]]) -> None:
+        """Call the first service of a chain, which has the name and the port of each."""
+        (name, port), *others = chain
         headers: dict[str, str] = {}
         self._record("request to", message, name, inject(self.clock, headers))
-        request = {"caller": self._name, "message": message, "chain": chain, "headers": headers}
-        response = await call(self._draw.choice(self._ports[name]), request)
+        request = {"caller": self._name, "message": message, "chain": others, "headers": headers}
+        response = await call(port, request)
         received = extract(self.clock, response["headers"])
         self._record("response from", message, name, received.timestamp, _refusal(received))
 
@@ -153,29 +156,44 @@ def say(**message: Any) -> None:
     """Send a message to the parent."""
     try:
         print(json.dumps(message), flush=True)
-    except BrokenPipeError:
+    except OSError as error:
+        if not reader_has_gone(error):
+            raise
         os._exit(1)  # the parent was killed
+
+
+def read_commands() -> asyncio.StreamReader:
+    """Standard input. A thread reads it, because the event loop of Windows cannot wait for it."""
+    commands, loop = asyncio.StreamReader(), asyncio.get_running_loop()
+
+    def read() -> None:
+        while piece := os.read(sys.stdin.fileno(), 1 << 16):
+            loop.call_soon_threadsafe(commands.feed_data, piece)
+        loop.call_soon_threadsafe(commands.feed_eof)
+
+    Thread(target=read, daemon=True).start()
+    return commands
 
 
 async def main(name: str) -> None:
     """Run the service until standard input ends."""
     logging.getLogger("flocktime").addHandler(logging.NullHandler())  # the parent reports refused timestamps
-    commands = asyncio.StreamReader()
-    await asyncio.get_running_loop().connect_read_pipe(lambda: asyncio.StreamReaderProtocol(commands), sys.stdin)
-    given = json.loads(await commands.readline())
-    service = Service(name, given)
+    commands = read_commands()
+    service = Service(name, json.loads(await commands.readline()))
     with ExitStack() as stack:
+        listener = stack.enter_context(socket.create_server(("127.0.0.1", 0)))
         if service.flock is not None:
             flock = stack.enter_context(service.flock)
             reporting = asyncio.create_task(service.report(flock))
             stack.callback(reporting.cancel)
-        say(node=f"{service.clock.node:012x}", address=None if service.flock is None else service.flock.address)
+        address = None if service.flock is None else service.flock.address
+        say(node=f"{service.clock.node:012x}", address=address, port=listener.getsockname()[1])
         async for line in commands:
             match json.loads(line):
                 case {"peers": peers} if service.flock is not None:
                     service.flock.set_peers([peer for peer in peers if peer != service.flock.address])
                 case {"serve": True}:
-                    server = await asyncio.start_server(service.answer, sock=socket.socket(fileno=given["listener"]))
+                    server = await asyncio.start_server(service.answer, sock=listener)
                     stack.callback(server.close)
                 case {"jump": True}:
                     service.jump()

@@ -8,12 +8,13 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from queue import Empty, SimpleQueue
 from types import FrameType
-from typing import Any, Final
+from typing import Final
 
 from flocktime import ClockError, EpochError, Timestamp
 from flocktime.cli.console import CommandError
 from flocktime.cli.node.files import WatchedFile
 from flocktime.cli.node.output import Output
+from flocktime.cli.platforms import handling, stop_signals
 from flocktime.cli.status_text import state_text
 from flocktime.events.waiting import Deadline, take
 from flocktime.flock import Flock, StateChange
@@ -116,19 +117,14 @@ class Node:
 
 @contextmanager
 def _stop_signals(put: Callable[[signal.Signals], None]) -> Iterator[None]:
-    """Report SIGINT, SIGTERM and SIGHUP. A second signal has its default effect: it kills a node that cannot stop."""
-    handled = [signal.SIGINT, signal.SIGTERM]
-    if hasattr(signal, "SIGHUP") and signal.getsignal(signal.SIGHUP) is not signal.SIG_IGN:  # nohup ignores it
-        handled.append(signal.SIGHUP)
+    """Report the signals that ask it to end. A second signal has its default effect: it kills a node that cannot stop."""
+    # nohup ignores SIGHUP.
+    handled = [each for each in stop_signals() if each.name != "SIGHUP" or signal.getsignal(each) is not signal.SIG_IGN]
 
     def handle(number: int, _frame: FrameType | None) -> None:
         for each in handled:
             signal.signal(each, signal.SIG_DFL)
         put(signal.Signals(number))
 
-    before: dict[signal.Signals, Any] = {number: signal.signal(number, handle) for number in handled}
-    try:
+    with handling(handled, handle):
         yield
-    finally:
-        for number, handler in before.items():
-            signal.signal(number, handler)

@@ -15,6 +15,7 @@ from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Self, TextIO
 
 from flocktime._common.errors import clean
+from flocktime.cli.platforms import reader_has_gone
 from flocktime.cli.status_text import offset_text, ppm, state_text, status_table
 from flocktime.flock import Flock, FlockStatus, StateChange
 from flocktime.flock.problems import problems, suspects_text
@@ -194,15 +195,15 @@ class LogStream:
         self._is_cut = False  # the latest line was written in part
 
     def write(self, line: str) -> None:
-        """Write a line, or count it as lost. Raises ``BrokenPipeError`` when the reader has gone."""
+        """Write a line, or count it as lost. Raises ``OSError`` only when the reader has gone."""
         try:
             if self._lost:
                 self._write(self._line(f"lines lost before this one: {self._lost} ({self._reason})"))
                 self._lost = 0
             self._write(line)
-        except BrokenPipeError:
-            raise
         except OSError as error:
+            if reader_has_gone(error):
+                raise
             self._lost += 1
             self._reason = error.strerror or str(error)
 

@@ -10,6 +10,7 @@ from pathlib import Path
 from typing import Final
 
 from flocktime.cli.console import CommandError
+from flocktime.cli.platforms import Files
 from flocktime.cli.replay.report import Outcome, as_json, show, write_merged
 from flocktime.cli.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits
 from flocktime.replay import Limits, LogError, ReplayResult, read_logs
@@ -35,7 +36,7 @@ MAX_FILES: Final = 65_535  # two bytes of a node id distinguish the files
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     what = "traces as JSON, a log with vector clocks, or a folder that is one recording; -: standard input"
-    parser.add_argument("files", nargs="*", type=input_file, metavar="FILE", help=what)
+    parser.add_argument("files", nargs="*", action=Files, type=input_file, metavar="FILE", help=what)
     parser.add_argument("--sample", action="store_true", help="judge traces of a shop that come with flocktime")
     parser.add_argument("--output", type=Path, metavar="FILE", help="write the events in causal order, as JSON Lines")
     parser.add_argument("--json", action="store_true", help="print the results as JSON")

@@ -7,6 +7,7 @@ import sys
 from typing import Final
 
 from flocktime.cli.console import require
+from flocktime.cli.platforms import Files
 from flocktime.cli.tail.report import as_json, show
 from flocktime.cli.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits
 from flocktime.replay import slow_calls
@@ -24,6 +25,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "files",
         nargs="+",
+        action=Files,
         type=input_file,
         metavar="FILE",
         help="traces as JSON, or a folder of them; -: standard input",

@@ -3,7 +3,6 @@
 use std::any::Any;
 use std::io::ErrorKind;
 use std::net::SocketAddr;
-use std::os::fd::AsFd;
 use std::panic::{self, AssertUnwindSafe};
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -12,9 +11,10 @@ use std::time::{Duration, Instant};
 
 use flocktime_core::{Guidance, Steering, grown};
 use flocktime_flock::packet::MAX_SIZE;
-use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
+use rustix::io::Errno;
 
-use super::datagram_socket::Local;
+use super::datagram_socket::{DatagramSocket, Local};
 use super::host::{arrival_ns, slept_ns};
 use super::publishing::PagePublisher;
 use super::report::add;
@@ -151,13 +151,15 @@ impl Driver {
             wait = wait.min(reopening);
         }
         let waker = self.shared.waker.as_fd();
-        let socket = socket.and_then(Socket::inner).map(AsFd::as_fd);
+        let socket = socket.and_then(Socket::inner).map(DatagramSocket::as_fd);
         let count = 1 + usize::from(socket.is_some());
-        let mut both = [waker, socket.unwrap_or(waker)].map(|descriptor| PollFd::new(descriptor, PollFlags::POLLIN));
-        let whole_ms = wait.as_nanos().div_ceil(1_000_000);
-        let polled = poll(&mut both[..count], PollTimeout::try_from(whole_ms).unwrap_or(PollTimeout::MAX));
+        let mut both = [waker, socket.unwrap_or(waker)].map(|each| PollFd::from_borrowed_fd(each, PollFlags::IN));
+        // Whole milliseconds, so that an oscillator that is slightly slow does not cause a series of ever shorter waits.
+        let whole_ms = wait.as_nanos().div_ceil(1_000_000).min(i32::MAX as u128) as u64;
+        let timeout = Timespec::try_from(Duration::from_millis(whole_ms)).unwrap_or_default();
+        let polled = poll(&mut both[..count], Some(&timeout));
         self.waited_at_ns = (polled == Ok(0)).then_some(now_ns);
-        let is_ready = |index: usize| index < count && both[index].any() == Some(true);
+        let is_ready = |index: usize| index < count && !both[index].revents().is_empty();
         match polled {
             Ok(_) => {
                 if is_ready(0) {
@@ -165,7 +167,7 @@ impl Driver {
                 }
                 is_ready(1)
             }
-            Err(nix::Error::EINTR) => false,
+            Err(Errno::INTR) => false,
             Err(error) => {
                 // Perhaps there is no memory. Without a pause this would repeat at once.
                 self.shared.io.failed("wait", None, &error.into());

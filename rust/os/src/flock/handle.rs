@@ -24,7 +24,7 @@ use super::socket::Socket;
 use super::transitions::{Status, Transition, Transitions};
 use crate::host_page::PublisherRole;
 use crate::sys;
-use crate::threads::spawn_quietly;
+use crate::sys::spawn_quietly;
 
 /// The longest name of a header's receiver, bytes.
 const MAX_RECEIVER_NAME: usize = 255;

@@ -10,7 +10,7 @@ use flocktime_flock::sorting;
 use super::config::MemberError;
 use super::datagram_socket::canonical;
 use super::shared::Waker;
-use crate::threads::spawn_quietly;
+use crate::sys::spawn_quietly;
 
 /// How many peers may be host names. Each name may have several addresses.
 const MAX_NAMES: usize = 256;

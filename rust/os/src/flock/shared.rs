@@ -1,19 +1,19 @@
 //! What the handle of a member shares with its thread, and the [`Waker`] of that thread.
 
 use std::io::{self, Write};
-use std::os::fd::{AsFd, BorrowedFd};
-use std::os::unix::net::UnixStream;
 use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard};
 
 use flocktime_core::{Steering, TimeSource, fork};
 use flocktime_flock::Machine;
+use rustix::fd::{AsFd, BorrowedFd};
 
 use super::config::MemberError;
 use super::host::MemberHost;
 use super::peers::Directory;
 use super::report::Io;
 use super::transitions::{Status, Transitions};
+use crate::sys::{Stream, stream_pair};
 
 /// The machine and its host, behind one lock.
 ///
@@ -64,13 +64,13 @@ impl Shared {
 /// Wakes a thread that waits in `poll`.
 #[derive(Debug)]
 pub(super) struct Waker {
-    sender: UnixStream,
-    receiver: UnixStream,
+    sender: Stream,
+    receiver: Stream,
 }
 
 impl Waker {
     pub(super) fn new() -> io::Result<Self> {
-        let (sender, receiver) = UnixStream::pair()?;
+        let (sender, receiver) = stream_pair()?;
         sender.set_nonblocking(true)?;
         receiver.set_nonblocking(true)?;
         Ok(Self { sender, receiver })

@@ -98,7 +98,7 @@ impl Socket {
 
 #[cfg(all(test, target_os = "linux"))]
 mod tests {
-    use std::os::fd::{AsFd, AsRawFd};
+    use std::os::fd::AsRawFd;
 
     use nix::sys::socket::{Shutdown, shutdown};
 

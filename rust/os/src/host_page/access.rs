@@ -27,7 +27,6 @@ pub(super) fn share_like(file: &File, page: &Metadata) -> io::Result<()> {
 }
 
 /// Sets an access control list in which the group bits of `mode` apply to `gid` instead of the file's own group.
-#[cfg(target_os = "linux")]
 fn grant_group(file: &File, gid: u32, mode: u32) -> io::Result<()> {
     // The format is that of `linux/posix_acl_xattr.h`: a version, then a tag, the rights and an id for each entry.
     const VERSION: u32 = 2;
@@ -47,9 +46,4 @@ fn grant_group(file: &File, gid: u32, mode: u32) -> io::Result<()> {
         list.extend_from_slice(&id.to_le_bytes());
     }
     Ok(rustix::fs::fsetxattr(file, "system.posix_acl_access", &list, rustix::fs::XattrFlags::empty())?)
-}
-
-#[cfg(not(target_os = "linux"))]
-fn grant_group(_file: &File, _gid: u32, _mode: u32) -> io::Result<()> {
-    Err(io::ErrorKind::Unsupported.into())
 }

@@ -2,13 +2,13 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::MetadataExt;
 use std::time::UNIX_EPOCH;
 
 use flocktime_core::layout::MAX_NODE;
 use sha2::{Digest, Sha256};
 
 use super::fault::Fault;
+use super::platform::MetadataExt;
 
 /// Bytes of a block. No two blocks share a sector, so a torn write damages one of them at most.
 pub(super) const BLOCK: usize = 4096;

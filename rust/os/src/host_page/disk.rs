@@ -3,14 +3,13 @@
 use std::fs::{File, TryLockError};
 use std::io;
 use std::mem::ManuallyDrop;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use memmap2::{MmapOptions, MmapRaw};
 
 use super::block::{BLOCK, Block, FORMER_SIZE, FileIdentity, RECORDS_AT, Record};
 use super::ledger::Ledger;
+use super::platform::{ESTALE, FileExt, descriptor_path};
 use crate::sys::ClosedInChildren;
 
 /// Stores the durable blocks of a page. A parameter, so that tests can use a disk that fails.
@@ -104,10 +103,10 @@ impl PageFile {
     pub(super) fn try_lock(&self) -> io::Result<Option<FileLock>> {
         // The file is opened again, because forked children share the lock of the first one, and keep it if this process ends.
         let open = |path: &Path| File::options().read(true).write(true).open(path);
-        let own = self.file().and_then(|file| open(Path::new(&format!("/proc/self/fd/{}", file.as_raw_fd()))).ok());
+        let own = self.file().and_then(|file| open(&descriptor_path(file)).ok());
         let file = own.map_or_else(|| open(&self.path), Ok)?;
         if FileIdentity::of(&file)? != self.identity {
-            return Err(io::Error::from_raw_os_error(libc::ESTALE));
+            return Err(io::Error::from_raw_os_error(ESTALE));
         }
         let lock = FileLock { _closed_in_children: ClosedInChildren::new(&file), file };
         Ok(taken(lock.file.try_lock())?.then_some(lock))

@@ -17,7 +17,7 @@ use super::ledger::Ledger;
 use super::live::Mapping;
 use super::page_time::{LARGE_STEP_US, Sample, Verdict};
 use super::{HostPage, now_us};
-use crate::threads::spawn_quietly;
+use crate::sys::spawn_quietly;
 
 /// How long a caller that renews the lease itself waits for another process that is renewing it.
 const BUSY_TIMEOUT: Duration = Duration::from_secs(10);
@@ -157,7 +157,7 @@ impl HostPage {
 
     /// Records a failed renewal, for callers that wait for it. Returns the error number.
     pub(super) fn record_failure(&self, error: &io::Error) -> i32 {
-        let errno = error.raw_os_error().unwrap_or(libc::EIO);
+        let errno = error.raw_os_error().unwrap_or(super::platform::EIO);
         self.renewals.errno.store(errno, Ordering::Relaxed);
         self.renewals.failed.fetch_add(1, Ordering::AcqRel);
         self.live.renewals.announce();

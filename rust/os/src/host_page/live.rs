@@ -10,7 +10,6 @@
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::ops::Deref;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::PathBuf;
 use std::ptr::NonNull;
 use std::sync::Arc;
@@ -20,12 +19,11 @@ use std::time::Duration;
 use flocktime_core::{SharedState, lowest};
 use memmap2::{MmapOptions, MmapRaw};
 
-use super::access::share_like;
 use super::block::{BLOCK, FORMER_LIVE_AT, MemoryId};
 use super::disk::{Disk, FileLock, PageFile, read_block};
 use super::fault::Fault;
 use super::page_time::Watch;
-use super::platform::{Locked, RobustLock, is_in_memory, wait, wake_all};
+use super::platform::{FileExt, Locked, OpenOptionsExt, RobustLock, is_in_memory, share_like, wait, wake_all};
 use super::steering_slot::SteeringSlot;
 
 const DIRECTORY: &str = "/dev/shm";

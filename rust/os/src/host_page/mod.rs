@@ -5,6 +5,7 @@
 //! continues from the word in memory, however the earlier processes ended. `docs/wire-format.md` specifies the durable blocks in the
 //! file (`block`, `ledger`, `disk`) and the live state in memory (`live`, `steering_slot`).
 
+#[cfg(any(target_os = "linux", target_os = "android"))]
 mod access;
 mod block;
 mod disk;
@@ -24,7 +25,6 @@ mod robust_lock;
 mod steering_slot;
 mod time_keeper;
 
-use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -45,6 +45,7 @@ use block::{Header, MemoryId};
 use disk::PageFile;
 use lease::Renewals;
 use live::Mapping;
+use platform::MetadataExt;
 
 /// A page that this process has open.
 ///

@@ -2,7 +2,6 @@
 
 use std::fs::{self, File, OpenOptions};
 use std::io::ErrorKind;
-use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -18,6 +17,7 @@ use super::fault::Fault;
 use super::lease::{Renewals, units};
 use super::ledger::Ledger;
 use super::live::{self, Mapping, WriteLock};
+use super::platform::{self, FileExt, OpenOptionsExt};
 use super::steering_slot::PageSteering;
 use super::time_keeper::TimeKeeper;
 use super::{Found, HostPage, WallClock, is_time_replaced, now_us};
@@ -72,8 +72,8 @@ impl HostPage {
     /// The file is not a usable page, or the operating system refuses.
     pub fn open(path: &Path, config: PageConfig) -> Result<Arc<Self>, Fault> {
         sys::watch_forks();
-        if cfg!(not(any(target_os = "linux", target_os = "android"))) {
-            return Err(Fault::Unsupported { what: "Linux" });
+        if let Some(what) = platform::missing() {
+            return Err(Fault::Unsupported { what });
         }
         if !AtomicU128::is_lock_free() {
             return Err(Fault::Unsupported { what: "a lock-free compare-and-swap of 128 bits" });

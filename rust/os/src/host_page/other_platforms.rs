@@ -1,21 +1,71 @@
-//! Replaces `platform.rs` on other systems than Linux. They refuse to open a page, so these functions are never called.
+//! Replaces `platform.rs` on other systems than Linux. They refuse to open a page, so only `missing` is ever called.
+#![allow(clippy::unnecessary_wraps, clippy::unused_self, reason = "the signatures are those of Linux")]
 
-use std::fs::File;
+use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::marker::PhantomData;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::thread;
 use std::time::Duration;
 
 use flocktime_core::{OsSource, TimeSource};
 
+pub(super) const EIO: i32 = 5;
+pub(super) const ESTALE: i32 = 116;
+
+pub(super) fn missing() -> Option<&'static str> {
+    Some("Linux")
+}
+
+pub(super) trait FileExt {
+    fn read_exact_at(&self, _bytes: &mut [u8], _at: u64) -> io::Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+
+    fn write_all_at(&self, _bytes: &[u8], _at: u64) -> io::Result<()> {
+        Err(ErrorKind::Unsupported.into())
+    }
+}
+
+impl FileExt for File {}
+
+pub(super) trait MetadataExt {
+    fn ino(&self) -> u64 {
+        0
+    }
+
+    fn nlink(&self) -> u64 {
+        1
+    }
+}
+
+impl MetadataExt for Metadata {}
+
+pub(super) trait OpenOptionsExt {
+    fn mode(&mut self, _mode: u32) -> &mut Self {
+        self
+    }
+}
+
+impl OpenOptionsExt for OpenOptions {}
+
+pub(super) fn share_like(_file: &File, _page: &Metadata) -> io::Result<()> {
+    Err(ErrorKind::Unsupported.into())
+}
+
+pub(super) fn descriptor_path(_file: &File) -> PathBuf {
+    PathBuf::new()
+}
+
 #[derive(Debug, Default)]
-pub(super) struct RobustLock(AtomicU32);
+pub(super) struct RobustLock {
+    _word: AtomicU32,
+}
 pub(super) struct Locked<'a>(PhantomData<&'a RobustLock>);
 
 impl RobustLock {
     pub(super) fn try_lock(&self) -> io::Result<Option<Locked<'_>>> {
-        let _unused = &self.0;
         Err(ErrorKind::Unsupported.into())
     }
 }

@@ -2,6 +2,8 @@
 
 use std::fs::{self, File};
 use std::io;
+use std::os::fd::AsRawFd;
+use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
@@ -9,8 +11,23 @@ use nix::sys::statfs::{TMPFS_MAGIC, fstatfs};
 use rustix::thread::futex;
 use rustix::time::{ClockId, clock_gettime};
 
+pub(super) use libc::{EIO, ESTALE};
+pub(super) use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
+
+pub(super) use super::access::share_like;
 pub(super) use super::robust_lock::{Locked, RobustLock};
 pub(super) use crate::sys::kernel_wall_us;
+
+/// What this machine lacks for host pages, if anything.
+pub(super) fn missing() -> Option<&'static str> {
+    let is_missing = RobustLock::default().try_lock().is_err_and(|error| error.kind() == io::ErrorKind::Unsupported);
+    is_missing.then_some("robust futexes, which emulators such as QEMU do not have")
+}
+
+/// A path of an open file that also works after the file was renamed or removed.
+pub(super) fn descriptor_path(file: &File) -> PathBuf {
+    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
+}
 
 /// Waits on the memory, which is shared, and not on its address, which differs between processes: the futex is not private.
 pub(super) fn wait(word: &AtomicU32, seen: u32, timeout: Duration) {
