@@ -78,7 +78,7 @@ def test_error_handlers_of_streams(errors: str, kept: bool, monkeypatch: pytest.
     for name, stream in streams.items():
         monkeypatch.setattr(sys, name, stream)
     assert command.main(["inspect", "0x10"]) == 0
-    assert {stream.errors for stream in streams.values()} == {errors if kept else "backslashreplace"}
+    assert {stream.errors for stream in streams.values()} == {errors if kept else "flocktime"}
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="this system starts processes with all three streams")

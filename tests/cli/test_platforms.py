@@ -106,3 +106,10 @@ def test_ctrl_c_stops_a_node() -> None:
         assert node.stdout.readline()
         output, _ = node.communicate("now\n", timeout=60)
     assert (node.returncode, f"stopped by {signal.SIGINT.name}" in output) == (0, True)
+
+
+def test_signs_that_an_encoding_lacks_are_replaced() -> None:
+    """Pipes of Windows have an old code page. Other characters appear as escape sequences."""
+    program = r"from flocktime.cli.main import _prepare_output; _prepare_output(); print('\u2717 \u22121 h \u6642')"
+    printed = subprocess.check_output([sys.executable, "-P", "-c", program], env=environment(PYTHONIOENCODING="cp1252"))
+    assert printed.strip() == rb"x -1 h \u6642"

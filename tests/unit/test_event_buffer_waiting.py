@@ -5,12 +5,12 @@ from __future__ import annotations
 import threading
 from collections.abc import Callable
 from datetime import timedelta
-from time import monotonic
 from typing import Any
 
 import pytest
 
 from flocktime import EventBuffer, Timestamp
+from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferEmpty, BufferFull
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending
 

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import os
 import pickle
+import sys
 from pathlib import Path
 from typing import Any
 
@@ -44,6 +45,7 @@ def test_a_nul_is_refused(make: Any) -> None:
 
 
 @MAKERS
+@pytest.mark.skipif(sys.platform == "win32", reason="paths of Windows may have lone surrogates")
 def test_a_lone_surrogate_is_refused(make: Any) -> None:
     """No path can contain one, and the error does not come from the encoder."""
     with pytest.raises(ValueError, match="must be valid Unicode text, got ") as refused:

@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import sys
 import time
 from pathlib import Path
 from typing import Any
@@ -16,6 +17,8 @@ from flocktime.flock import Flock
 from flocktime.testing import ManualSource, SkewedSource
 from tests.clockbound_pages import page, record
 from tests.support import interval_with_true_time
+
+NOT_ON_WINDOWS = pytest.mark.skipif(sys.platform == "win32", reason="there is no ClockBound on Windows")
 
 
 def test_the_kernel() -> None:
@@ -31,6 +34,7 @@ def test_the_kernel() -> None:
         interval_with_true_time(Clock())
 
 
+@NOT_ON_WINDOWS
 def test_clockbound(tmp_path: Path) -> None:
     """The bound is that of the daemon's current record, grown by the drift that the record names."""
     path = page(tmp_path)
@@ -51,6 +55,7 @@ def test_clockbound(tmp_path: Path) -> None:
     assert earliest > ts
 
 
+@NOT_ON_WINDOWS
 def test_the_bound_of_an_old_record(tmp_path: Path) -> None:
     """The bound grows by the drift that the record names, from the time of the record."""
     width = Clock(clockbound=page(tmp_path, as_of_s=-50.0, drift_ppb=10_000_000)).interval().width
@@ -71,6 +76,7 @@ def test_the_bound_of_an_old_record(tmp_path: Path) -> None:
         ({"status": 77}, "unknown"),
     ],
 )
+@NOT_ON_WINDOWS
 def test_an_old_record(tmp_path: Path, changed: dict[str, Any], status: str) -> None:
     """A record is in holdover after a minute, and void at the time that it names.
 
@@ -94,6 +100,7 @@ def test_an_old_record(tmp_path: Path, changed: dict[str, Any], status: str) -> 
         ({"drift_ppb": 10**9}, "damaged", "impossible values"),
     ],
 )
+@NOT_ON_WINDOWS
 def test_an_invalid_record(tmp_path: Path, changed: dict[str, Any], reason: str, says: str) -> None:
     """An invalid file is refused with the reason. If it becomes invalid later, the bound is unknown."""
     path = page(tmp_path, **changed)
@@ -106,6 +113,7 @@ def test_an_invalid_record(tmp_path: Path, changed: dict[str, Any], reason: str,
     assert clock.interval().status == "unknown"
 
 
+@NOT_ON_WINDOWS
 def test_a_missing_file(tmp_path: Path) -> None:
     """A missing or short file is refused. If it disappears later, the bound is unknown."""
     path = tmp_path / "shm0"
@@ -124,6 +132,7 @@ def test_a_missing_file(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("error", [TimeoutError(), TimeoutError(errno.ETIMEDOUT, "too long"), ConnectionError("gone")])
+@NOT_ON_WINDOWS
 def test_a_signal_handler_raises_while_the_file_is_read(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, error: OSError
 ) -> None:
@@ -146,6 +155,7 @@ def test_clockbound_needs_the_os_clock(tmp_path: Path) -> None:
             Clock(source=source, clockbound=page(tmp_path))
 
 
+@NOT_ON_WINDOWS
 def test_a_flock_without_an_error_bound(tmp_path: Path) -> None:
     """The clock then uses the bound of the flock's base source."""
     with Flock(anchor=False) as flock:
@@ -156,3 +166,11 @@ def test_a_flock_without_an_error_bound(tmp_path: Path) -> None:
     source.set_error_bound(0.25)
     with Flock(anchor=False, source=source) as flock:
         assert flock.clock.interval().bound_source == "source"
+
+
+def test_clockbound_is_refused_on_windows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The error names the remedy."""
+    monkeypatch.delattr(os, "pread", raising=False)
+    with pytest.raises(ClockBoundError, match="needs Linux. Leave out clockbound=") as refused:
+        Clock(clockbound=tmp_path / "shm0")
+    assert refused.value.reason == "unsupported"

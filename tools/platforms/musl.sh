@@ -14,11 +14,11 @@ musl() {
 
 build_musl_python() {
   rm -rf "$work/musl-source"
-  mkdir -p "$work/musl-source/zlib"
+  mkdir -p "$work/musl-source/headers"
   cd "$work/musl-source"
   private_apt amd64 bookworm apt-get source --download-only python3.11
   tar --extract --strip-components 1 --file python3.11_*.orig.tar.?z
-  cp /usr/include/{zlib,zconf}.h zlib
+  cp /usr/include/{zlib,zconf}.h /usr/include/x86_64-linux-gnu/{ffi,ffitarget}.h headers
   ./configure --build=x86_64-linux-gnu --prefix="$work/musl" CC=musl-gcc OPT='-O1 -DNDEBUG' \
     --without-ensurepip --disable-test-modules --with-pkg-config=no
   # setup.py would take the headers of glibc, so the modules are listed.
@@ -27,8 +27,9 @@ build_musl_python() {
     grep -E '^#(_asyncio|_bisect|_blake2|_contextvars|_csv|_datetime|_heapq|_json|_md5|_opcode|_pickle|_queue|_random) ' Modules/Setup
     grep -E '^#(_sha[0-9]+|_socket|_struct|_posixsubprocess|array|fcntl|math|mmap|resource|select|termios|unicodedata) ' Modules/Setup
     echo '_multiprocessing _multiprocessing/multiprocessing.c _multiprocessing/semaphore.c'
+    echo _ctypes _ctypes/{_ctypes,callbacks,callproc,stgdict,cfield}.c -Iheaders /usr/lib/x86_64-linux-gnu/libffi_pic.a
     echo 'binascii binascii.c -UUSE_ZLIB_CRC32'
-    echo 'zlib zlibmodule.c -Izlib /usr/lib/x86_64-linux-gnu/libz.a'
+    echo 'zlib zlibmodule.c -Iheaders /usr/lib/x86_64-linux-gnu/libz.a'
   } | sed 's/^#//' > Modules/Setup.local
   make Makefile
   make --jobs 2 python pybuilddir.txt

@@ -6,7 +6,7 @@ test_packages=(freezegun hypothesis pytest pytest-xdist rich time-machine)
 
 install_tools() {
   # Without its recommended packages, qemu-user registers no binfmt handler.
-  local debian=(cpio gcc-mingw-w64-x86-64-win32 make musl-tools qemu-system-arm qemu-user wine wine64 zlib1g-dev)
+  local debian=(cpio gcc-mingw-w64-x86-64-win32 libffi-dev make musl-tools qemu-system-arm qemu-user wine wine64 zlib1g-dev)
   if ! dpkg --status "${debian[@]}" > /dev/null 2>&1; then
     apt-get update --quiet=2
     DEBIAN_FRONTEND=noninteractive apt-get install --quiet=2 --yes --no-install-recommends "${debian[@]}"

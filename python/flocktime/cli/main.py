@@ -7,6 +7,7 @@ optional packages late, so that its help works without them.
 from __future__ import annotations
 
 import argparse
+import codecs
 import io
 import os
 import re
@@ -50,6 +51,7 @@ EXIT_CODES: Final = (
 _BROKEN_PIPE: Final = 128 + 13  # SIGPIPE, which Windows does not have
 #: Error handlers of a stream with which printing may raise ``UnicodeEncodeError``.
 _RAISING: Final = ("strict", "surrogateescape", "surrogatepass")
+_SIMILAR: Final = str.maketrans("\N{MINUS SIGN}\N{BALLOT X}", "-x")
 
 #: What looks like an option. ``argparse`` takes a negative number, and a text with a space, for a value.
 _OPTION: Final = re.compile(r"--?[A-Za-z][\w-]*(=|$)")
@@ -117,7 +119,15 @@ def _prepare_output() -> None:
         if stream is None:  # print() would use the other one
             setattr(sys, name, Path(os.devnull).open("w", encoding="utf-8"))  # noqa: SIM115  # open until the exit
         elif isinstance(stream, io.TextIOWrapper) and stream.errors in _RAISING:
-            stream.reconfigure(errors="backslashreplace")
+            codecs.register_error("flocktime", _substitute)
+            stream.reconfigure(errors="flocktime")
+
+
+def _substitute(error: UnicodeError) -> tuple[str, int]:
+    """What is printed for characters that the encoding lacks, as in a pipe on Windows: similar ones, or escape sequences."""
+    assert isinstance(error, UnicodeEncodeError)
+    missing = error.object[error.start : error.end].translate(_SIMILAR)
+    return missing.encode("ascii", "backslashreplace").decode(), error.end
 
 
 def _discard_output() -> None:
