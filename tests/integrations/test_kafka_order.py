@@ -32,7 +32,7 @@ def test_a_killed_consumer_saves_each_effect_once(
     program = tmp_path / "billing.py"
     program.write_text(
         source(
-            "order.md",
+            "order-recipes.md",
             "def save_partitions",
             ("localhost:9092", broker),
             (

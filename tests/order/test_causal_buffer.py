@@ -354,7 +354,7 @@ def test_a_full_buffer_loses_nothing() -> None:
     assert (error.message, error.log, error.position) == ("x", "a", 3)
     assert buffer.push("b1", "b", 1) == "ready", "a message that can go is accepted"
     assert handle_all(buffer) == ["b1", 1, 2]
-    with pytest.raises(CausalBufferFull, match="position 3 was refused before"):
+    with pytest.raises(CausalBufferFull, match="position 3 was rejected earlier"):
         buffer.push("y", "a", 4)
     assert buffer.push("x", "a", 3) == "ready"
     assert buffer.push("y", "a", 4) == "held"
@@ -431,7 +431,7 @@ def test_a_stuck_handler_stops_its_log_in_the_end(monkeypatch: pytest.MonkeyPatc
     for position in range(2, 51):
         buffer.push(position, f"a#{position}", position)
         buffer.done(take(buffer))
-    with pytest.raises(CausalBufferFull, match="50 messages follow one that is not applied"):
+    with pytest.raises(CausalBufferFull, match="50 messages follow a message that is not applied"):
         buffer.push(51, "a#51", 51)
     buffer.done(stuck)
     assert buffer.push(51, "a#51", 51) == "ready"
@@ -532,10 +532,10 @@ def test_done_is_called_once() -> None:
     for each in (buffer, other):
         each.push("x", "a", 1)
     delivery, foreign = take(buffer), take(other)
-    with pytest.raises(ValueError, match="from another one"):
+    with pytest.raises(ValueError, match="belongs to another buffer"):
         buffer.done(foreign)
     buffer.done(delivery)
-    with pytest.raises(ValueError, match="was done before"):
+    with pytest.raises(ValueError, match="already marked as done"):
         buffer.done(delivery)
     assert buffer.applied == {"a": 1}
 
@@ -555,7 +555,7 @@ def test_done_is_called_once() -> None:
         (lambda buffer: buffer.push("x", "a", 1, size=-1), ValueError, "size must"),
         (lambda buffer: buffer.push("x", "a", 1, size=1.5), TypeError, "size must"),
         (lambda buffer: buffer.push("x", "lanes", 9), ValueError, "use the lane 'lanes#'"),
-        (lambda buffer: buffer.push("x", "plain#1", 9), ValueError, "has lanes for some messages only"),
+        (lambda buffer: buffer.push("x", "plain#1", 9), ValueError, "mixes messages with and without a lane"),
         (lambda buffer: CausalBuffer(applied={"a": 1}), TypeError, "applied must be a VersionVector"),
         (lambda buffer: CausalBuffer(max_wait=-1), ValueError, "max_wait must"),
         (lambda buffer: CausalBuffer(max_items=1), ValueError, "max_items must"),

@@ -115,7 +115,7 @@ def test_a_log_that_is_not_waited_for_is_logged_once(caplog: pytest.LogCaptureFi
     for _ in range(2):
         applied.wait_until(VersionVector({"shpo#7": 1}), 0)
     (record,) = caplog.records
-    assert "nothing waits for the log 'shpo'" in record.getMessage()
+    assert "not waiting for the log 'shpo'" in record.getMessage()
     applied.wait_until(VersionVector({f"log {number}": 1 for number in range(100)}), 0)
     assert len(caplog.records) == progress.MAX_WARNINGS
 
@@ -427,7 +427,7 @@ def test_a_forked_child_continues(tmp_path: Path) -> None:
     [
         (lambda: Progress("orders"), TypeError, "iterable of names"),
         (lambda: Progress([""]), InvalidVersionVector, "must not be empty"),
-        (lambda: Progress(["a#1"]), ValueError, "without lanes"),
+        (lambda: Progress(["a#1"]), ValueError, "without a '#lane' suffix"),
         (lambda: Progress(read=5), TypeError, "must be a function"),  # type: ignore[arg-type]
         (lambda: Progress().advance("a", -1), InvalidVersionVector, "from 0 to"),
         (lambda: Progress().advance("a", 1.0), TypeError, "must be an int"),  # type: ignore[arg-type]

@@ -136,7 +136,7 @@ def test_writes_that_are_refused(open_site) -> None:
         ("cannot change", lambda: notes.update(id="other")),
         ("cannot change", lambda: notes.update(pk="other")),
         ("update_conflicts", lambda: notes.bulk_create([Note(id="key", text="new")], **upsert)),
-        ("would keep a removed orms", lambda: models.QuerySet(Note, using=site.alias).delete()),
+        ("a hard delete of orms", lambda: models.QuerySet(Note, using=site.alias).delete()),
     ]:
         with pytest.raises(ReplicationError, match=message):
             write()

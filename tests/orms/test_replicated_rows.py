@@ -344,7 +344,7 @@ MALFORMED = {
     "touched cannot be 'yesterday'": _in_last_row(touched="yesterday"),
     "sync_version cannot be '7'": _in_last_row(sync_version="7"),
     "version None": _in_last_row(sync_version=None),
-    "no write could follow": _in_last_row(sync_version=str(Timestamp.MAX)),
+    "no later write could exceed": _in_last_row(sync_version=str(Timestamp.MAX)),
 }
 
 

@@ -36,7 +36,7 @@ def vendor_of(name: str) -> str:
     """``"postgresql"``, ``"mysql"`` or ``"sqlite"`` for the name of a dialect. Raises ``NotImplementedError`` for others."""
     vendor = "mysql" if name == "mariadb" else name
     if vendor not in _NOW_AFTER:
-        raise NotImplementedError(f"flocktime has this SQL for PostgreSQL, MySQL, MariaDB and SQLite, not for {name}")
+        raise NotImplementedError(f"this feature supports PostgreSQL, MySQL, MariaDB and SQLite, not {name}")
     return vendor
 
 

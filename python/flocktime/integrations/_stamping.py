@@ -27,21 +27,21 @@ _has_prefix = False
 
 
 def stamp_logs(clock: Clock | Flock | None, *, prefix: bool = False) -> None:
-    """Give every log record of this process a timestamp, at the moment when its logger is called.
+    """Add a timestamp to every log record in this process, at the moment the logger is called.
 
-    It works with any configuration of ``logging``, whether that exists already or comes later, and adds no handler. Show the
-    timestamp with ``%(flocktime)s`` in your format, or with ``prefix=True``. python-json-logger and OpenTelemetry export the
-    field ``flocktime`` by themselves. A record keeps a timestamp that you pass as ``extra={"flocktime": timestamp}``.
+    This adds no handler, and works whether you configure ``logging`` before or after the call. To show the timestamp, put
+    ``%(flocktime)s`` in your format, or pass ``prefix=True``. python-json-logger and OpenTelemetry export the ``flocktime``
+    field automatically. A timestamp that you pass as ``extra={"flocktime": timestamp}`` is kept.
 
-    If the clock raises a ``ClockError``, the record has ``None``, and one line on ``sys.stderr`` reports the error.
+    If the clock raises ``ClockError``, the field is ``None``, and the error is reported once on ``sys.stderr``.
 
     Args:
-        clock: the clock of this process, or its flock. A later call replaces it, and ``None`` ends the stamping.
-        prefix: put the timestamp before each line that a stream or file handler writes, so that no format has to change.
-            Lines that show the timestamp already, and lines of JSON, stay as they are.
+        clock: This process's clock, or its flock. A later call replaces the clock, and ``None`` turns stamping off.
+        prefix: Whether to put the timestamp in front of each line that a stream or file handler writes, so that you need not
+            change your format. JSON lines, and lines that already contain the timestamp, are not changed.
 
     Raises:
-        TypeError: ``clock`` is neither a clock nor a flock.
+        TypeError: ``clock`` is neither a ``Clock`` nor a ``Flock``.
 
     >>> from flocktime import Clock
     >>> stamp_logs(Clock(name="orders"), prefix=True)
@@ -93,9 +93,9 @@ def _is_json(line: str) -> bool:
 
 
 def structlog_processor(clock: Clock | Flock) -> Callable[[Any, str, Event], Event]:
-    """Return a processor for structlog that adds the field ``flocktime`` to each event that does not have it.
+    """Return a structlog processor that adds a timestamp to each event as ``flocktime``, unless that field is already set.
 
-    If the clock raises a ``ClockError``, the field has the text of ``Timestamp.MIN``, and the error is reported once.
+    If the clock raises ``ClockError``, the field contains ``str(Timestamp.MIN)``, and the error is reported once on stderr.
 
     >>> import structlog
     >>> from flocktime import Clock
@@ -115,9 +115,9 @@ def structlog_processor(clock: Clock | Flock) -> Callable[[Any, str, Event], Eve
 
 
 def loguru_patcher(clock: Clock | Flock) -> Callable[[Any], None]:
-    """Return a patcher for loguru that gives each record ``{extra[flocktime]}``, unless you have bound that name.
+    """Return a loguru patcher that adds a timestamp to each record as ``{extra[flocktime]}``, unless you have bound that name.
 
-    If the clock raises a ``ClockError``, the field has the text of ``Timestamp.MIN``, and the error is reported once.
+    If the clock raises ``ClockError``, the field contains ``str(Timestamp.MIN)``, and the error is reported once on stderr.
 
     >>> from loguru import logger
     >>> from flocktime import Clock

@@ -1,4 +1,4 @@
-"""Django: ``TimestampField`` is a model field for timestamps, and ``FlocktimeMiddleware`` an entry for ``MIDDLEWARE``."""
+"""Django support: the model field ``TimestampField`` with its helpers, and ``FlocktimeMiddleware`` for ``MIDDLEWARE``."""
 
 # mypy: disable-error-code="import-untyped, misc"
 # Django has no type hints.
@@ -39,22 +39,22 @@ _UNESCAPED = str.maketrans({character: f"_{ord(character):02X}" for character in
 
 
 class TimestampField(BinaryField):
-    """A column of timestamps, which the database sorts, compares and indexes in their order.
+    """A model field for timestamps. The database sorts, compares and indexes the values in timestamp order.
 
-    The column has 16 bytes: ``bytea`` in PostgreSQL, ``binary(16)`` in MySQL and MariaDB, ``BLOB`` in SQLite.
+    Each value takes 16 bytes: ``bytea`` in PostgreSQL, ``binary(16)`` in MySQL and MariaDB, and ``BLOB`` in SQLite.
 
-    With ``default=clock.now`` each new object has a timestamp of this clock. Forms and the admin do not let people
-    change the field, unless it has ``editable=True``.
+    Pass ``default=clock.now`` to give each new object a timestamp. The field is not editable in forms or the admin unless you
+    pass ``editable=True``.
 
-    Queries, forms and fixtures accept a ``Timestamp``, its texts, ``to_str`` and ``to_hex``, and its bytes. Any other
-    value raises ``ValidationError``. Django REST framework and django-filter treat the field as text.
+    Queries, forms and fixtures accept a ``Timestamp``, or the result of its ``to_str``, ``to_hex`` or ``to_bytes``. Any other
+    value raises ``ValidationError``. Django REST framework and django-filter treat the field as a string.
 
     Args:
-        auto_now: a clock or flock. Each ``save()`` then sets the field, above the row's previous value, also with
-            ``update_fields``. For ``QuerySet.update``, use ``NowAfter``.
+        auto_now: A clock or a flock. Every ``save()`` then sets the field to a timestamp that is greater than the stored
+            value, even with ``update_fields``. For ``QuerySet.update``, use ``NowAfter``.
 
     Raises:
-        TypeError: ``auto_now`` is neither a clock nor a flock.
+        TypeError: ``auto_now`` is neither a ``Clock`` nor a ``Flock``.
 
     >>> changed = TimestampField(auto_now=Clock())
     """
@@ -76,7 +76,7 @@ class TimestampField(BinaryField):
                 cls.save_base = _always_saving(cls.save_base, name)
 
     def pre_save(self, model_instance: Any, add: bool) -> Any:
-        """The value to save. With ``auto_now``, an UPDATE computes it, and the object loads it when it is used."""
+        """Return the value to save. With ``auto_now``, the UPDATE computes the value, and the object loads it on first access."""
         if not self._sets_itself():
             return super().pre_save(model_instance, add)
         clock = self._clock_for(model_instance)
@@ -92,24 +92,24 @@ class TimestampField(BinaryField):
         return self._auto_now_clock
 
     def db_type(self, connection: Any) -> Any:
-        """The type of the column."""
+        """Return the column type for this database."""
         return "binary(16)" if connection.vendor == "mysql" else super().db_type(connection)
 
     def deconstruct(self) -> Any:
-        """The arguments in a migration. A clock is not among them."""
+        """Return the field's arguments for a migration, without the clock."""
         name, path, args, kwargs = super().deconstruct()
         if isinstance(getattr(kwargs.get("default"), "__self__", None), Clock):
             del kwargs["default"]
         return name, path, args, kwargs
 
     def to_python(self, value: Any) -> Timestamp | None:
-        """Convert a text or bytes to a timestamp."""
+        """Convert a string or bytes to a timestamp."""
         if value is None or isinstance(value, Timestamp):
             return value
         if not isinstance(value, str | bytes):
             raise ValidationError(
                 f"The value must be a Timestamp or its text, not {type(value).__name__}. "
-                "Timestamp.from_datetime converts a datetime."
+                "Use Timestamp.from_datetime to convert a datetime."
             )
         try:
             if isinstance(value, bytes):
@@ -119,43 +119,44 @@ class TimestampField(BinaryField):
             raise ValidationError(str(error)) from error
 
     def get_prep_value(self, value: Any) -> Timestamp | None:
-        """Convert a value of a query. Generic foreign keys compare it with the primary keys of objects."""
+        """Convert a query value to a ``Timestamp``, which generic foreign keys compare with the primary keys of objects."""
         return self.to_python(super().get_prep_value(value))
 
     def get_db_prep_value(self, value: Any, connection: Any, prepared: bool = False) -> Any:  # noqa: ARG002
-        """Convert a timestamp for the database."""
+        """Convert a timestamp to bytes for the database."""
         timestamp = self.get_prep_value(value)
         return super().get_db_prep_value(None if timestamp is None else timestamp.to_bytes(), connection, prepared=True)
 
     def get_lookup(self, lookup_name: str) -> Any:
-        """A lookup that sends timestamps as bytes. Not all lookups call ``get_db_prep_value`` for their values."""
+        """Return a lookup that sends timestamps as bytes, because not every lookup calls ``get_db_prep_value``."""
         lookup = super().get_lookup(lookup_name)
         return None if lookup is None else _sending_bytes(lookup)
 
     def from_db_value(self, value: Any, expression: Any, connection: Any) -> Timestamp | None:  # noqa: ARG002
-        """Convert a value of the database back."""
+        """Convert a stored value to a timestamp."""
         return None if value is None else Timestamp.from_bytes(bytes(value))
 
     def value_to_string(self, obj: Any) -> str:
-        """The text in fixtures."""
+        """Return the field's value as a string, for fixtures."""
         return str(self.value_from_object(obj))
 
     def formfield(self, **kwargs: Any) -> Any:
-        """A field for the text. Without text, the value is ``None``."""
+        """Return a form field for the timestamp's text. Empty input becomes ``None``."""
         return super().formfield(**{"form_class": _Text, "empty_value": None, **kwargs})
 
 
 class NowAfter(Expression):
-    """An expression for ``QuerySet.update``: ``clock.now_after`` of a field's previous value.
+    """An expression for ``QuerySet.update`` that increases a timestamp field, like ``clock.now_after(old_value)``.
 
-    The database compares both within the statement. The clock does not merge the row's value.
+    The database compares the clock's timestamp with the stored value inside the statement. The clock does not merge the
+    stored value.
 
     Args:
-        clock: the clock of this process, or its flock.
-        field: the name of the ``TimestampField``.
+        clock: This process's clock, or its flock.
+        field: The name of the ``TimestampField``.
 
     Raises:
-        TypeError: ``clock`` is neither a clock nor a flock.
+        TypeError: ``clock`` is neither a ``Clock`` nor a ``Flock``.
 
     >>> values = {"paid": True, "changed": NowAfter(Clock(), "changed")}  # Order.objects.update(**values)
     """
@@ -168,11 +169,11 @@ class NowAfter(Expression):
         self._field = field
 
     def resolve_expression(self, *_: Any, **__: Any) -> NowAfter:
-        """The field belongs to the updated table, so nothing has to be resolved. With ``F``, a save takes a third longer."""
+        """Return the expression unchanged. The field is in the updated table, and resolving an ``F`` would slow each save."""
         return self
 
     def as_sql(self, compiler: Any, connection: Any, **_: Any) -> tuple[str, tuple[bytes, ...]]:
-        """The SQL and its parameters."""
+        """Return the SQL and its parameters."""
         if connection.vendor == "sqlite":
             connection.ensure_connection()
             # SQLite refuses to replace a function while a query is being read.
@@ -216,19 +217,19 @@ def _always_saving(save_base: Callable[..., None], name: str) -> Callable[..., N
 
 
 def fill_timestamps(model: str, field: str, *, source: str) -> Callable[[Any, Any], None]:
-    """A function for ``migrations.RunPython`` that fills the empty cells of a ``TimestampField`` from a ``DateTimeField``.
+    """Return a function for ``migrations.RunPython`` that backfills the NULL cells of a ``TimestampField`` from a datetime.
 
-    The rows keep their order. Rows with equal times get different timestamps, in the order of their primary keys. A row
-    without a time gets a timestamp of 1970. Other fields do not change.
+    The rows keep their order. Rows with equal times get distinct timestamps in primary key order. A row without a time gets
+    a timestamp in 1970. Other fields are not changed.
 
     Args:
-        model: the label of the model, such as ``"shop.Payment"``.
-        field: the name of the ``TimestampField``.
-        source: the name of the ``DateTimeField``.
+        model: The model's label, such as ``"shop.Payment"``.
+        field: The name of the ``TimestampField``.
+        source: The name of the ``DateTimeField``.
 
     Raises:
-        TypeError: in the migration, if one of the fields has another type.
-        InvalidTimestamp: in the migration, if a time is before 1970 or after 2112.
+        TypeError: Raised when the migration runs, if either field has the wrong type.
+        InvalidTimestamp: Raised when the migration runs, if a time is before 1970 or after 2112.
 
     >>> from django.db.migrations import RunPython
     >>> operation = RunPython(fill_timestamps("shop.Payment", "at", source="created_at"), RunPython.noop)

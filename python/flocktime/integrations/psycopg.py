@@ -1,4 +1,4 @@
-"""Timestamps as parameters and results of psycopg 3, in columns of type ``bytea``."""
+"""psycopg 3 support: pass timestamps as query parameters, and read them from ``bytea`` columns."""
 
 from __future__ import annotations
 
@@ -12,12 +12,12 @@ __all__ = ["register"]
 
 
 def register(context: AdaptContext | None = None, *, load: bool = False) -> None:
-    """Let psycopg store timestamps in ``bytea`` columns, whose order is the order of the timestamps.
+    """Register adapters that let psycopg store timestamps in ``bytea`` columns, where they sort in timestamp order.
 
     Args:
-        context: the connection or cursor to change. ``None``: all connections that are opened later.
-        load: return each ``bytea`` value as a ``Timestamp``. Use it only where all ``bytea`` columns are timestamps:
-            reading another value raises ``InvalidTimestamp``. Without it, use ``Timestamp.from_bytes``.
+        context: The connection or cursor to configure. By default, all connections that you open afterwards.
+        load: Whether to return every ``bytea`` value as a ``Timestamp``. Reading any other ``bytea`` value then raises
+            ``InvalidTimestamp``. Without this option, convert results with ``Timestamp.from_bytes``.
 
     >>> register()
     """

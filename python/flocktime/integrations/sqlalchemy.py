@@ -1,9 +1,9 @@
-"""``TimestampType``: a column type of SQLAlchemy for timestamps. ``NowAfter`` and ``fill_timestamps`` set such columns.
+"""SQLAlchemy support: the column type ``TimestampType``, ``NowAfter`` for auto-updating columns, and ``fill_timestamps``.
+
+Set ``type_annotation_map = {Timestamp: TimestampType}`` on your declarative base to declare columns as ``Mapped[Timestamp]``.
 
 >>> from sqlalchemy import Column, MetaData, Table
 >>> events = Table("events", MetaData(), Column("at", TimestampType, primary_key=True))
-
-With ``type_annotation_map = {Timestamp: TimestampType}`` in a declarative base, ``Mapped[Timestamp]`` is such a column.
 """
 
 from __future__ import annotations
@@ -29,12 +29,12 @@ __all__ = ["NowAfter", "TimestampType", "fill_timestamps"]
 
 
 class TimestampType(TypeDecorator[Timestamp]):
-    """A column of timestamps, which the database sorts, compares and indexes in their order.
+    """A column type for timestamps. The database sorts, compares and indexes the values in timestamp order.
 
-    The column has 16 bytes: ``BYTEA`` in PostgreSQL, ``BINARY(16)`` in MySQL and MariaDB, ``BLOB`` in SQLite.
+    Each value takes 16 bytes: ``BYTEA`` in PostgreSQL, ``BINARY(16)`` in MySQL and MariaDB, and ``BLOB`` in SQLite.
 
-    A query raises ``StatementError`` if a value is not a timestamp; its ``orig`` is a ``TypeError``. Reading raises
-    ``InvalidTimestamp`` if the column has a value that is not 16 bytes long.
+    If you pass a value that is not a ``Timestamp``, the query raises ``StatementError`` with a ``TypeError`` as its ``orig``.
+    Reading a stored value that is not 16 bytes long raises ``InvalidTimestamp``.
     """
 
     impl = LargeBinary(16).with_variant(BINARY(16), "mysql", "mariadb")  # MySQL cannot index a BLOB without a length
@@ -45,11 +45,11 @@ class TimestampType(TypeDecorator[Timestamp]):
 
     @property
     def python_type(self) -> type[Timestamp]:
-        """``Timestamp``."""
+        """The Python type of the column's values, ``Timestamp``."""
         return Timestamp
 
     def process_bind_param(self, value: Timestamp | None, dialect: Dialect) -> bytes | None:  # noqa: ARG002
-        """Convert a timestamp for the database."""
+        """Convert a timestamp to bytes for the database."""
         if value is None:
             return None
         if not isinstance(value, Timestamp):
@@ -57,7 +57,7 @@ class TimestampType(TypeDecorator[Timestamp]):
         return value.to_bytes()
 
     def literal_processor(self, dialect: Dialect) -> Callable[[Any], str]:
-        """Write timestamps into the text of a statement, for ``literal_binds``."""
+        """Return a function that renders a timestamp as an SQL literal, for ``literal_binds``."""
         literal = "decode('{}', 'hex')" if dialect.name == "postgresql" else "x'{}'"
 
         def process(value: Timestamp | None) -> str:
@@ -67,21 +67,22 @@ class TimestampType(TypeDecorator[Timestamp]):
         return process
 
     def process_result_value(self, value: Any, dialect: Dialect) -> Timestamp | None:  # noqa: ARG002
-        """Convert a value of the database back, unless psycopg has done that: ``register(load=True)``."""
+        """Convert a stored value to a timestamp, unless psycopg has already done so because of ``register(load=True)``."""
         return value if value is None or isinstance(value, Timestamp) else Timestamp.from_bytes(value)
 
 
 class NowAfter(sa.ColumnElement[Timestamp]):
-    """The ``onupdate`` of a timestamp column that rises with each UPDATE: ``clock.now_after`` of the row's previous value.
+    """An ``onupdate`` value that makes a timestamp column increase with every UPDATE, like ``clock.now_after(old_value)``.
 
-    The database compares both within the statement, so it also covers bulk updates and concurrent writers. The clock does
-    not merge the row's value. A statement that sets the column itself wins, as with any ``onupdate``.
+    The database compares the clock's timestamp with the stored value inside the statement, so this also works for bulk updates
+    and concurrent writers. The clock does not merge the stored value. As with any ``onupdate``, a value that the statement
+    sets explicitly takes precedence.
 
     Args:
-        clock: the clock of this process, or its flock.
+        clock: This process's clock, or its flock.
 
     Raises:
-        TypeError: ``clock`` is neither a clock nor a flock.
+        TypeError: ``clock`` is neither a ``Clock`` nor a ``Flock``.
 
     >>> from sqlalchemy import Column
     >>> clock = Clock()
@@ -113,7 +114,7 @@ def _compile_now_after(element: NowAfter, compiler: Any, **options: Any) -> str:
     table = getattr(compiler.stack[-1]["selectable"], "table", None) if compiler.stack else None
     columns = [each for each in getattr(table, "c", ()) if getattr(each.onupdate, "arg", None) is element]
     if len(columns) != 1:
-        raise sa.exc.CompileError("NowAfter must be the onupdate of one column of the table. Give each column its own")
+        raise sa.exc.CompileError("NowAfter must be the onupdate of exactly one column. Create one per column")
     now = sa.bindparam(None, callable_=element._now, type_=TimestampType)
     node = sa.bindparam(None, callable_=_columns.random_node, type_=LargeBinary)
     parts = {"old": columns[0], "now": now, "node": node, "again": now}
@@ -136,24 +137,26 @@ def fill_timestamps(
     timezone: tzinfo = UTC,
     schema: str | None = None,
 ) -> int:
-    """Fill the empty cells of a timestamp column from a datetime column, for example in a migration of Alembic.
+    """Backfill the NULL cells of a timestamp column from a datetime column, for example in an Alembic migration.
 
-    The rows keep their order. Rows with equal times get different timestamps, in the order of their primary keys. A row
-    without a time gets a timestamp of 1970. Other columns do not change. The caller commits.
+    The rows keep their order. Rows with equal times get distinct timestamps in primary key order. A row without a time gets
+    a timestamp in 1970. Other columns are not changed. This function does not commit.
 
     Args:
-        connection: in Alembic, ``op.get_bind()``.
-        table, column, schema: the names of the timestamp column and its table in the database.
-        source: the name of the datetime column, such as ``"created_at"``.
-        timezone: the time zone of values that have none.
+        connection: The database connection. In Alembic, pass ``op.get_bind()``.
+        table: The name of the table.
+        column: The name of the timestamp column.
+        source: The name of the datetime column, such as ``"created_at"``.
+        timezone: The time zone to assume for naive datetimes.
+        schema: The table's schema, if it is not the default schema.
 
     Returns:
         The number of rows that were filled.
 
     Raises:
-        ValueError: the table has no primary key, or lacks one of the columns.
-        TypeError: ``source`` is no datetime column.
-        InvalidTimestamp: a time is before 1970 or after 2112.
+        ValueError: The table has no primary key, or one of the columns does not exist.
+        TypeError: ``source`` is not a datetime column.
+        InvalidTimestamp: A time is before 1970 or after 2112.
 
     >>> with sa.create_engine("sqlite://").begin() as connection:
     ...     _ = connection.exec_driver_sql("CREATE TABLE notes (id int PRIMARY KEY, created datetime, at blob)")
@@ -168,7 +171,7 @@ def fill_timestamps(
     if not isinstance(found.c[source].type, sa.DateTime):
         raise TypeError(f"source must be a datetime column, but {table}.{source} is {found.c[source].type}")
     if not found.primary_key:
-        raise ValueError(f"{table} needs a primary key, by which its rows are filled in portions")
+        raise ValueError(f"{table} needs a primary key, so that its rows can be filled in batches")
 
     # Without their types, keys go back to the database exactly as they came.
     keys = [sa.type_coerce(key, sa.types.NullType()) for key in found.primary_key]

@@ -1,4 +1,8 @@
-"""Causal order: handle each event after the events that it depends on."""
+"""Causal order: handle each event only after the events that it depends on.
+
+``in_order`` merges live feeds by timestamp. ``Progress`` waits until a write is applied (read-your-writes).
+``CausalBuffer`` reorders messages from several logs by their dependencies.
+"""
 
 from flocktime.order.causal_buffer import CausalBuffer, CausalBufferFull, CausalBufferStats
 from flocktime.order.delivery import Delivery

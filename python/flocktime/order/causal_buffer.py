@@ -41,14 +41,14 @@ MOST_EXAMINED: Final = 100
 
 
 class CausalBufferFull(Exception):
-    """The buffer has no place for a message. Keep it, and push it again after the next ``pop`` or ``done``, or when ``due``.
+    """The buffer has no room for a message. Push the message again after the next ``pop`` or ``done``, or at ``due``.
 
-    Later messages of its log are refused until then.
+    Until you do, the buffer also rejects all later messages from the same log.
 
     Attributes:
-        message: the refused message.
-        log: its log or lane.
-        position: its position in the log.
+        message: The rejected message.
+        log: The message's log or lane.
+        position: The message's position in the log.
     """
 
     message: Any = None
@@ -61,17 +61,17 @@ class CausalBufferFull(Exception):
 
 
 class CausalBufferStats(_Snapshot):
-    """A snapshot of a buffer's counters.
+    """A snapshot of the counters of a ``CausalBuffer``.
 
     Attributes:
-        ready: messages that wait for ``pop``.
-        held: messages that wait for others.
-        held_bytes: the size of those, as given to ``push``.
-        delivered: messages that ``pop`` has returned.
-        incomplete: those of them that had ``missing`` dependencies.
-        late: those of them that were ``late``.
-        duplicates: messages that were pushed again.
-        refused: how often ``CausalBufferFull`` was raised.
+        ready: The number of messages that ``pop`` can return now.
+        held: The number of messages that are waiting for other messages.
+        held_bytes: The total size of the held messages, as passed to ``push``.
+        delivered: The number of messages that ``pop`` has returned.
+        incomplete: The number of messages that were released with ``missing`` dependencies.
+        late: The number of messages that were delivered with ``late=True``.
+        duplicates: The number of times that ``push`` returned ``"duplicate"``.
+        refused: The number of times that ``push`` raised ``CausalBufferFull``.
     """
 
     ready: int
@@ -85,22 +85,24 @@ class CausalBufferStats(_Snapshot):
 
 
 class CausalBuffer:
-    """Returns the messages of several logs, each after the messages that it depends on.
+    """A reordering buffer that delivers each message from several logs only after the messages that it depends on.
 
-    Messages of a lane, or of a log without lanes, come out one at a time. All others are independent of each other, and
-    may be handled in parallel. Each log must arrive in its order, and may skip numbers. Only one thread at a time may use
-    the buffer; ``progress`` is for all threads.
+    The messages of one lane, or of a log without lanes, are delivered one at a time. Other deliveries can be handled in
+    parallel. Push the messages of each log in order. Positions may have gaps. Only one thread at a time may use the buffer,
+    but any thread may use ``progress``.
 
     Args:
-        logs: the logs that arrive here. Dependencies on other logs are not waited for. ``None``: all logs.
-        applied: what was applied before, from the saved positions.
-        max_wait: how long a message is held at most, in seconds or as ``timedelta``. The time in which a dependency is
-            being handled does not count.
-        max_items: how many messages are held at most. One log takes at most half of the places.
-        max_bytes: the largest sum of their sizes. One log takes at most half of it, and a larger message counts as half.
+        logs: The logs that you push to this buffer. Dependencies on other logs are ignored. ``None`` means all logs.
+        applied: The positions that were applied before a restart.
+        max_wait: How long a message waits for its dependencies, in seconds or as a ``timedelta``. A message keeps waiting
+            beyond this while one of its dependencies is being handled.
+        max_items: The maximum number of held messages. One log can use at most half of this.
+        max_bytes: The maximum total size of held messages. One log can use at most half of this. A larger message is
+            counted as exactly half.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type.
+        ValueError: An argument is out of range.
+        TypeError: An argument has the wrong type.
 
     >>> buffer = CausalBuffer()
     >>> buffer.push("paid", "payments/0", 1, after=VersionVector({"orders/3": 7}))
@@ -155,21 +157,23 @@ class CausalBuffer:
         """Add a message that has arrived.
 
         Args:
-            message: any object.
-            log: its log, or its lane, such as ``orders/3#17``. A log has lanes for all its messages or for none.
-            position: its position in the log. For Kafka this is the offset + 1.
-            after: what must be applied before. The message itself and later ones of its log are ignored.
-            size: its size in bytes, for ``max_bytes``.
-            now: the time in seconds of a monotonic clock; ``None``: the system's.
+            message: Any object.
+            log: The message's log, or its lane, such as ``orders/3#17``. Within a log, all messages have a lane or none do.
+            position: The message's position in the log. For Kafka, this is the offset + 1.
+            after: The positions that must be applied first. Dependencies on the message itself, or on later messages of its
+                log, are ignored.
+            size: The message's size in bytes, which counts towards ``max_bytes``.
+            now: The current time in seconds on a monotonic clock. By default, the system's monotonic clock is used.
 
         Returns:
-            ``"ready"``: ``pop`` returns it; ``"held"``: it waits for others; ``"duplicate"``: it was pushed or applied
-            before.
+            ``"ready"`` if ``pop`` can return the message, ``"held"`` if it waits for other messages, or ``"duplicate"`` if it
+            was already pushed or applied.
 
         Raises:
-            CausalBufferFull: there is no place for it. A message that need not wait is refused only if ``max_items``
-                messages wait for ``pop``.
-            ValueError, TypeError: an argument has an invalid value or type.
+            CausalBufferFull: There is no room for the message. A message that does not have to wait is still accepted,
+                unless ``max_items`` messages are waiting for ``pop``.
+            ValueError: An argument has an invalid value.
+            TypeError: An argument has the wrong type.
         """
         origin = self._logs.get(log)
         if origin is None or origin.has_lanes:
@@ -202,7 +206,7 @@ class CausalBuffer:
             self._hold(delivery, first, unmet, size, now)
             return "held"
         if len(self._ready) >= self._max_items:
-            raise self._full(message, log, position, f"{self._max_items} messages wait for pop")
+            raise self._full(message, log, position, f"{self._max_items} messages wait for pop(), which is max_items")
         if origin.has_lanes:
             origin.append(delivery)
         self._first[log] = delivery
@@ -211,13 +215,13 @@ class CausalBuffer:
         return "ready"
 
     def pop(self, now: float | None = None) -> Delivery | None:
-        """Take out the next message whose dependencies have been applied, or ``None``.
+        """Remove and return the next message whose dependencies are applied, or return ``None`` if there is none.
 
-        A message that was held for ``max_wait`` is released without its dependencies, and ``missing`` names them. If they
-        are held themselves, they go first.
+        A message that has been held for ``max_wait`` is delivered without its dependencies, and ``Delivery.missing`` lists
+        them. Dependencies that are themselves held in the buffer are delivered first.
 
         Args:
-            now: as for ``push``.
+            now: The current time, as for ``push``.
         """
         if self._progress.news:
             self._catch_up()
@@ -238,14 +242,14 @@ class CausalBuffer:
         return delivery
 
     def done(self, delivery: Delivery) -> None:
-        """Note that a delivery was applied, which releases the messages that depend on it.
+        """Mark a delivery as applied. This releases the messages that depend on it.
 
         Raises:
-            ValueError: the delivery is from another buffer, or was done before.
+            ValueError: The delivery belongs to another buffer, or is already marked as done.
         """
         log, origin, following = delivery.log, delivery._origin, delivery._next_in_lane
         if self._first.get(log) is not delivery:
-            raise ValueError(f"{delivery!r} is not open in this buffer: it is from another one, or was done before")
+            raise ValueError(f"{delivery!r} belongs to another buffer, or is already marked as done")
         if origin.has_lanes:
             origin.remove(delivery)
             self._reach(log, delivery.position)
@@ -264,25 +268,25 @@ class CausalBuffer:
 
     @property
     def applied(self) -> VersionVector:
-        """What has been applied. The position of a log is below all its messages that are not done."""
+        """The applied positions. The position of a log is its low-water mark: every message up to it is done."""
         self._catch_up()
         return VersionVector._of(self._positions)
 
     @property
     def progress(self) -> Progress:
-        """The progress of this buffer. Other threads and tasks can wait for it.
+        """The ``Progress`` of this buffer, on which other threads and tasks can wait.
 
-        ``progress.advance(log, position)`` says that earlier messages of a log will not arrive here.
+        Call ``progress.advance(log, position)`` to declare that the messages up to that position will not be pushed.
         """
         return self._progress
 
     @property
     def due(self) -> float | None:
-        """When to call ``pop`` again if no message arrives and none is done, on the clock of ``now``. ``None``: never."""
+        """When to call ``pop`` again if nothing else happens, on the same clock as ``now``. ``None`` if no timeout is pending."""
         return self._waits.due
 
     def stats(self) -> CausalBufferStats:
-        """A snapshot of the counters."""
+        """Return a snapshot of the counters."""
         return CausalBufferStats(ready=len(self._ready), held=self._held, held_bytes=self._held_bytes, **self._counts)
 
     def __repr__(self) -> str:
@@ -299,11 +303,11 @@ class CausalBuffer:
         if origin is None:
             check_name(log)
             if self._progress._logs is not None and log not in self._progress._logs:
-                raise ValueError(f"{short_repr(log)} is not among the logs of this buffer")
+                raise ValueError(f"{short_repr(log)} is not among the logs of this buffer. Add it to logs=")
             origin = self._logs[log] = Log(log, bool(has_lane), self._positions.get(log, 0))
         if origin.has_lanes != bool(has_lane):
             raise ValueError(
-                f"{short_repr(log)} has lanes for some messages only. Without a key, use the lane {short_repr(log + '#')}"
+                f"{short_repr(log)} mixes messages with and without a lane. Without a key, use the lane {short_repr(log + '#')}"
             )
         return origin
 
@@ -312,11 +316,13 @@ class CausalBuffer:
         if not origin.arrived < position <= origin.expected:
             check_position(log, position)
             if position > origin.expected:
-                why = f"position {origin.expected} was refused before, and must come first"
+                why = f"position {origin.expected} was rejected earlier and must be pushed first"
                 raise self._full(message, log, position, why)
             return True
         if origin.following >= MAX_FOLLOWING:
-            raise self._full(message, log, position, f"{MAX_FOLLOWING} messages follow one that is not applied")
+            raise self._full(
+                message, log, position, f"{MAX_FOLLOWING} messages follow a message that is not applied yet"
+            )
         if position > self._positions.get(log, 0):
             return False
         if origin.first is None:
@@ -367,7 +373,12 @@ class CausalBuffer:
         self._counts["refused"] += 1
         origin = self._logs[log_of(log)]
         origin.expected = min(origin.expected, position)
-        return CausalBufferFull(f"the buffer is full: {why}", message=message, log=log, position=position)
+        return CausalBufferFull(
+            f"the buffer is full: {why}. Push the message again after the next pop() or done()",
+            message=message,
+            log=log,
+            position=position,
+        )
 
     # Release.
 

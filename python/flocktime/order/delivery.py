@@ -15,14 +15,14 @@ NOTHING: Final = VersionVector()
 
 
 class Delivery:
-    """A message whose dependencies have been applied. Call ``CausalBuffer.done`` when it has been applied itself.
+    """A message that ``CausalBuffer.pop`` has returned. Pass it to ``CausalBuffer.done`` once you have handled it.
 
     Attributes:
-        message: the message.
-        log: its log or lane.
-        position: its position in the log.
-        missing: the dependencies that did not come in time, a ``VersionVector``; usually empty.
-        late: a message that depends on this one was released before, without it.
+        message: The object that was pushed.
+        log: The message's log or lane.
+        position: The message's position in the log.
+        missing: A ``VersionVector`` of the dependencies that did not arrive within ``max_wait``. Usually empty.
+        late: Whether a message that depends on this message has already been released without it.
     """
 
     __slots__ = (
@@ -62,7 +62,7 @@ class Delivery:
 
     @property
     def past(self) -> VersionVector:
-        """What this message depends on, and itself. Attach it to messages that are sent because of this one."""
+        """A ``VersionVector`` of this message and its dependencies. Attach it to the messages that you send in response."""
         return self._after | VersionVector._of({self.log: self.position})
 
     def __repr__(self) -> str:

@@ -34,11 +34,11 @@ MAX_WARNINGS: Final = 10
 
 
 class NotApplied(TimeoutError):
-    """A position was not applied within the timeout of a wait. If reading the position failed, that error is the cause.
+    """A wait timed out before a position was applied. If the last ``read`` failed, its exception is the ``__cause__``.
 
     Attributes:
-        missing: what was not applied, a ``VersionVector``.
-        waited: the length of the wait in seconds.
+        missing: A ``VersionVector`` of the positions that were not reached.
+        waited: How long the wait took, in seconds.
     """
 
     missing: VersionVector = VersionVector()
@@ -50,17 +50,17 @@ class NotApplied(TimeoutError):
 
 
 class Progress:
-    """The positions up to which logs have been applied. Threads and tasks wait until a position is reached.
+    """Tracks how far logs have been applied, and lets threads and tasks wait for a position (read-your-writes).
 
-    Any thread may call any method. A forked child continues with the positions of its parent.
+    All methods are thread-safe. A forked child starts with its parent's positions.
 
     Args:
-        logs: the logs that are applied here. Positions in other logs are not waited for, and a warning names the first
-            ten of these logs. ``None``: all logs.
-        read: returns the position of a log, such as ``pg_last_wal_replay_lsn()`` as a number, or the offset of a
-            consumer group; 0: nothing yet. It is called with the name of the log, without a lane, while something waits.
-            It is a function for ``wait_until``, and should have a timeout of its own; for ``wait_until_async`` it is a
-            coroutine function. ``None``: positions are only known from ``advance``.
+        logs: The logs to wait for. Positions in other logs are treated as applied, and a warning is logged for the first
+            ten such logs. ``None`` means all logs.
+        read: A function that returns the current position of a log, or 0 if nothing is applied yet. Examples are
+            ``pg_last_wal_replay_lsn()`` as a number, or a consumer group's committed offset. It is polled while a caller
+            waits, and receives the log's name without a lane. For ``wait_until``, it should have its own timeout. For
+            ``wait_until_async``, it must be a coroutine function. Without ``read``, only ``advance`` updates positions.
 
     >>> progress = Progress()
     >>> progress.advance("orders/3", 1042)
@@ -78,7 +78,7 @@ class Progress:
         for log in self._logs or ():
             check_name(log)
             if "#" in log:
-                raise ValueError(f"logs must name logs without lanes, got {short_repr(log)}")
+                raise ValueError(f"logs must contain log names without a '#lane' suffix, got {short_repr(log)}")
         self._skipped: set[str] = set()
         self._read = read
         self._positions: dict[str, int] = {}
@@ -98,10 +98,11 @@ class Progress:
         self._poll = Poll()
 
     def advance(self, log: str, position: int) -> None:
-        """Note that a log or lane has been applied up to a position. A smaller position than before changes nothing.
+        """Record that a log or lane has been applied up to ``position``. A position below the current position is ignored.
 
         Raises:
-            InvalidVersionVector, TypeError: an argument has an invalid value or type.
+            InvalidVersionVector: The name or the position is invalid.
+            TypeError: An argument has the wrong type.
         """
         check_name(log)
         position = check_position(log, position, 0)
@@ -127,7 +128,7 @@ class Progress:
             self._many = max(MANY, 2 * len(self._positions))
 
     def missing(self, past: VersionVector) -> VersionVector:
-        """The part of ``past`` that has not been applied yet. If it is empty, everything has been."""
+        """Return the positions in ``past`` that are not applied yet. The result is empty if all are applied."""
         if not isinstance(past, VersionVector):
             raise TypeError(f"past must be a VersionVector, not {type(past).__name__}")
         return VersionVector._of(
@@ -147,21 +148,23 @@ class Progress:
             from logging import getLogger  # takes longer to import than this module
 
             getLogger("flocktime").warning(
-                "nothing waits for the log %s, which is not among the logs of this Progress. Is its name right?",
+                "not waiting for the log %s, which is not among the logs of this Progress. Check the spelling of its name.",
                 short_repr(log),
             )
         return False
 
     def wait_until(self, past: VersionVector, timeout: float | timedelta | None) -> None:
-        """Wait until everything in ``past`` has been applied.
+        """Block until every position in ``past`` has been applied.
 
         Args:
-            past: what must have been applied.
-            timeout: the longest wait, in seconds or as ``timedelta``; ``None`` for no limit. With 0, nothing is read.
+            past: The positions to wait for.
+            timeout: The maximum wait, in seconds or as a ``timedelta``. ``None`` waits forever. With 0, ``read`` is not called.
 
         Raises:
-            NotApplied: something is still missing after the timeout.
-            TypeError, ValueError: an argument has an invalid value or type, or ``read`` is a coroutine function.
+            NotApplied: A position was not reached within the timeout. If ``read`` is a coroutine function, every read
+                fails, and the ``__cause__`` is a ``TypeError``.
+            ValueError: ``timeout`` is out of range.
+            TypeError: An argument has the wrong type.
         """
         deadline = _deadline(timeout)
         if not self.missing(past):
@@ -180,7 +183,7 @@ class Progress:
             self._leave(wake, past)
 
     async def wait_until_async(self, past: VersionVector, timeout: float | timedelta | None) -> None:
-        """``wait_until`` for ``asyncio``: other tasks run while this one waits. ``read`` is a coroutine function."""
+        """Like ``wait_until``, but without blocking the event loop. ``read``, if given, must be a coroutine function."""
         deadline = _deadline(timeout)
         if not self.missing(past):
             return

@@ -29,15 +29,15 @@ _NOT_FINITE: Final = ("NaN", "Infinity", "-Infinity")
 
 
 class Batch(TypedDict):
-    """The changed rows of one table. It contains only values of JSON.
+    """A batch of changed rows from one table, as returned by ``changes``. It can be serialised as JSON.
 
     Attributes:
-        format: the version of the format, 1.
-        table: the name of the table.
-        since: the cursor that was passed to ``changes``.
-        cursor: the ``since`` of the next batch.
-        more: whether further changes are waiting.
-        rows: whole rows, by the names of their columns.
+        format: The version of the batch format, currently 1.
+        table: The name of the table.
+        since: The cursor that was passed to ``changes``.
+        cursor: The value to pass as ``since`` for the next batch.
+        more: Whether more changes are pending.
+        rows: The complete rows, as dictionaries keyed by column name.
     """
 
     format: int
@@ -49,7 +49,7 @@ class Batch(TypedDict):
 
 
 class ReplicationError(Exception):
-    """A model, a statement or a batch would make the databases differ. The refused operation has changed nothing."""
+    """A model, statement or batch was rejected because it would make the databases diverge. Nothing was changed."""
 
     __module__ = "flocktime.integrations.replication"
 
@@ -117,7 +117,7 @@ def decode_rows(batch: Any, table: str, columns: Sequence[Column]) -> list[dict[
         raise ReplicationError(f"the rows of a batch must be a list of objects, not {reprlib.repr(rows)}")
     if len(rows) > MAX_ROWS:
         raise ReplicationError(
-            f"the batch has {len(rows):,} rows, and the limit is {MAX_ROWS:,}. Apply them in portions"
+            f"the batch has {len(rows):,} rows, and the limit is {MAX_ROWS:,}. Split it into smaller batches"
         )
     return [_decode_row(row, table, columns) for row in rows]
 
@@ -132,7 +132,7 @@ def _decode_row(row: Mapping[str, Any], table: str, columns: Sequence[Column]) -
         name = min(odd, key=str)
         side = "the sender" if name in row else "this database"
         raise ReplicationError(
-            f"only {side} has the column {name!r} of {table}. Migrate both, and then fetch the batch again"
+            f"only {side} has the column {name!r} of {table}. Migrate both databases, and then fetch the batch again"
         )
     decoded = {}
     for column in columns:
@@ -141,16 +141,16 @@ def _decode_row(row: Mapping[str, Any], table: str, columns: Sequence[Column]) -
         except (ArithmeticError, RecursionError, TypeError, ValueError) as error:
             shown = reprlib.repr(row[column.name])
             raise ReplicationError(
-                f"{table}.{column.name} cannot be {shown}: {error}. Correct the row at its sender"
+                f"{table}.{column.name} cannot be {shown}: {error}. Correct the row on the sender"
             ) from error
     return decoded
 
 
 def _decode_cell(column: Column, value: Any) -> Any:
     if value is None and not column.is_nullable:
-        raise ValueError("the column needs a value")
+        raise ValueError("the column is not nullable")
     if value is not None and column.is_array != isinstance(value, list) and column.kind is not object:
-        raise TypeError("the column is an array" if column.is_array else "the column is no array")
+        raise TypeError("the column is an array" if column.is_array else "the column is not an array")
     return _decode(column, value)
 
 
@@ -180,7 +180,7 @@ def _parse_int(value: int) -> int:
 
 def _parse_float(value: float | str) -> float:
     if isinstance(value, str) and value not in _NOT_FINITE:
-        raise ValueError(f"the only texts for a float are {', '.join(_NOT_FINITE)}")
+        raise ValueError(f"the only strings allowed for a float are {', '.join(_NOT_FINITE)}")
     return float(value)
 
 

@@ -298,7 +298,7 @@ def _newest_of_each_key(table: Table, rows: Iterable[dict[str, Any]]) -> list[di
         version = row[VERSION]
         if version is None or version.physical_us > Timestamp.MAX.physical_us - LAST_DAY_US:
             raise ReplicationError(
-                f"a row of {table.name} has the version {version}, which no write could follow. Correct the row at its sender"
+                f"a row of {table.name} has the version {version}, which no later write could exceed. Correct it on the sender"
             )
         key = tuple(str(row[name]) for name in table.keys)
         if key not in newest or newest[key][VERSION] < version:
@@ -336,13 +336,11 @@ def check_receiver(table: str, *, has_generated_key: bool, unique: Sequence[str]
     """Refuse a table in which valid rows of another database could collide, or wait for each other."""
     if has_generated_key:
         why = (
-            "its key is auto-incremented, so two databases give one key to different rows. "
-            "Use a UUID or a timestamp, or declare that you assign the key (autoincrement=False)"
+            "its key is auto-incremented, so two databases would give the same key to different rows. "
+            "Use a UUID or a timestamp, or set autoincrement=False if you assign the keys yourself"
         )
     elif unique:
-        why = (
-            f"two databases can give the unique {unique[0]} to different rows. Make it the key, or drop the constraint"
-        )
+        why = f"two databases could use the same value of the unique {unique[0]}. Make it the primary key, or drop the constraint"
     elif has_cycle:
         why = (
             "a foreign key leads back to it, and a row can arrive before the row that it refers to. Drop the constraint"

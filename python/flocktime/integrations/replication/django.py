@@ -1,4 +1,4 @@
-"""Replicated rows of which the last write wins, for Django. Import this module where you define models.
+"""Last-write-wins table replication for Django. Import this module where you define your models.
 
 ::
 
@@ -54,13 +54,15 @@ class _Version(TimestampField):
 
 
 class ReplicatedQuerySet(models.QuerySet):
-    """The queryset of replicated models. Derive your own querysets from it, so that their writes are replicated."""
+    """The queryset of replicated models. Derive custom querysets from this class, so that their writes are replicated."""
 
     def update(self, **values: Any) -> int:
-        """Update the rows, and give each a greater version. Raises ``ReplicationError`` for a part of the primary key."""
+        """Update the rows and increase their versions. Raises ``ReplicationError`` if you update a primary key field."""
         meta = self.model._meta
         if any(name == "pk" or meta.get_field(name) in meta.pk_fields for name in values):
-            raise ReplicationError(f"the key of a {meta.label} cannot change. Create a new row, and delete the old row")
+            raise ReplicationError(
+                f"the primary key of {meta.label} cannot change. Create a new row, and delete the old row"
+            )
         own = {VERSION: NowAfter(clock_of(self.model), VERSION), POSITION: None}
         return super().update(**{**values, **own})  # type: ignore[no-any-return]
 
@@ -78,9 +80,9 @@ class ReplicatedQuerySet(models.QuerySet):
         *args: Any,
         **kwargs: Any,
     ) -> Any:
-        """Insert the rows. Raises ``ReplicationError`` for ``update_conflicts``."""
+        """Insert the rows. Raises ``ReplicationError`` if ``update_conflicts`` is true."""
         if update_conflicts:
-            raise ReplicationError("update_conflicts would not raise the versions. Use bulk_update or update_or_create")
+            raise ReplicationError("update_conflicts would not be replicated. Use bulk_update or update_or_create")
         rows = list(objs)
         for row in rows:
             row.sync_position = None  # the object may be a copy
@@ -97,15 +99,16 @@ class _WithoutDeleted(models.Manager.from_queryset(ReplicatedQuerySet)):
 
 
 class ReplicatedModel(models.Model):
-    """An abstract model. Each write through the ORM gives the row a greater version, and marks it as changed.
+    """An abstract base class for replicated models. Every ORM write increases the row's version and marks the row as changed.
 
-    It adds the fields ``deleted``, ``sync_version`` and ``sync_position``, an index, and the model ``<Name>Sync`` for cursors.
-    ``delete()`` turns a row into a tombstone. The system check ``flocktime.E001`` reports what would make databases differ.
+    It adds the fields ``deleted``, ``sync_version`` and ``sync_position``, an index, and a model ``<Name>Sync`` for cursors.
+    ``delete()`` turns a row into a tombstone. The system check ``flocktime.E001`` reports model definitions that would make the
+    databases diverge.
 
     Attributes:
-        sync_clock: set this class attribute to the clock of this process, or to its flock.
-        objects: the manager of the rows that are not deleted.
-        all_objects: the manager of all rows, with tombstones.
+        sync_clock: Set this class attribute to this process's clock, or to its flock.
+        objects: A manager that excludes tombstones.
+        all_objects: A manager that includes tombstones.
     """
 
     sync_clock: ClassVar[Clock | Flock]
@@ -121,7 +124,7 @@ class ReplicatedModel(models.Model):
         abstract = True
 
     def save_base(self, *args: Any, update_fields: Any = None, **kwargs: Any) -> None:
-        """Mark the row as changed, whichever fields are saved."""
+        """Save the row and mark it as changed, even if ``update_fields`` lists only some fields."""
         self.sync_position = None
         if update_fields:
             update_fields = frozenset({*update_fields, POSITION})
@@ -136,7 +139,7 @@ class ReplicatedModel(models.Model):
 
     @classmethod
     def check(cls, **kwargs: Any) -> list[Any]:
-        """Django's checks of a model, and those of replication."""
+        """Run Django's model checks and the replication checks."""
         return [
             *super().check(**kwargs),
             *(checks.Error(fault, obj=cls, id="flocktime.E001") for fault in _faults(cls)),
@@ -144,47 +147,56 @@ class ReplicatedModel(models.Model):
 
 
 def changes(model: type[ReplicatedModel], since: int = 0, *, using: str | None = None) -> Batch:
-    """Return the rows that have changed after a cursor: at most 500, and 900 kB unless a single row is larger.
+    """Return a batch of the rows that have changed after a cursor.
 
-    It numbers the changed rows in a transaction of its own, so it needs the primary database.
+    A batch contains at most 500 rows and 900 kB, unless a single row is larger. This function assigns positions to the changed
+    rows in its own transaction, so it must run on the primary database.
 
     Args:
-        since: the receiver's ``cursor``, or the ``"cursor"`` of the previous batch. With 0, all rows are returned.
-        using: the alias of the sending database. By default, the router's database for writes.
+        model: The replicated model.
+        since: The receiver's ``cursor``, or the ``"cursor"`` of the previous batch. Pass 0 to start from the beginning.
+        using: The alias of the sending database. By default, the router's database for writes.
 
     Raises:
-        ReplicationError: it is called within ``atomic()``, or a value has no form in JSON.
-        TypeError, ValueError: an argument has an invalid type or value.
+        ReplicationError: The call is inside ``atomic()``, or a value cannot be represented in JSON.
+        ValueError: ``since`` is out of range.
+        TypeError: An argument has the wrong type.
     """
     return _rules.changes(_table(model, using), since)
 
 
 def cursor(model: type[ReplicatedModel], source: str, *, using: str | None = None) -> int:
-    """Return how far this database has applied the changes of a source: the ``since`` of the next batch. At first it is 0.
+    """Return how far this database has applied a source's changes, or 0 if it has applied none. Pass the result to ``changes``.
 
     Args:
-        source: your name for the sending database, 1 to 100 characters. Never reuse it for another database.
-        using: the alias of the receiving database. By default, the router's database for writes.
+        model: The replicated model.
+        source: Your name for the sending database, 1 to 100 characters. Never reuse a name for another database.
+        using: The alias of the receiving database. By default, the router's database for writes.
 
     Raises:
-        TypeError, ValueError: an argument has an invalid type or value.
+        ValueError: ``source`` is not a valid name.
+        TypeError: An argument has the wrong type.
     """
     return _rules.cursor(_table(model, using), source)
 
 
 def apply(model: type[ReplicatedModel], batch: Batch, source: str | None = None, *, using: str | None = None) -> None:
-    """Write those rows of a batch that are newer than the table's. Batches may come in any order, and more than once.
+    """Write the rows of a batch that are newer than the stored rows.
 
-    The call is atomic. It sends no signals.
+    The call is atomic and idempotent: batches may arrive in any order and more than once. It sends no signals.
 
     Args:
-        source: the name under which the batch's cursor is stored, in the same transaction. ``None``: no cursor is stored.
-        using: the alias of the receiving database. By default, the router's database for writes.
+        model: The replicated model.
+        batch: A batch from ``changes``.
+        source: Your name for the sending database. The batch's cursor is stored under this name in the same transaction.
+            With ``None``, no cursor is stored.
+        using: The alias of the receiving database. By default, the router's database for writes.
 
     Raises:
-        ReplicationError: the batch is malformed or has other columns, or the table cannot receive rows. Nothing has changed.
-        IntegrityError: a row refers to one that has not arrived. Apply the parent table first, and try again.
-        TypeError, ValueError: an argument has an invalid type or value.
+        ReplicationError: The batch is malformed or has different columns, or the table cannot receive rows. Nothing was changed.
+        IntegrityError: A row refers to a parent row that has not arrived. Apply the parent table first, and retry.
+        ValueError: ``source`` is not a valid name.
+        TypeError: An argument has the wrong type.
     """
     table = _table(model, using)
     with transaction.atomic(table.alias):
@@ -204,7 +216,7 @@ def _faults(model: Any) -> list[str]:
     except ReplicationError as error:
         faults.append(f"{error}.")
     if meta.concrete_model._meta.parents:
-        faults.append("It has its columns in several tables. Derive it from abstract models only.")
+        faults.append("The model's columns are in several tables. Inherit from abstract models only.")
     for manager in meta.managers:
         if not issubclass(manager._queryset_class, ReplicatedQuerySet) and not isinstance(
             manager.all(), ReplicatedQuerySet
@@ -220,7 +232,7 @@ def _faults(model: Any) -> list[str]:
             faults.append(f"on_delete of {field.name} changes rows in one database only. Use PROTECT.")
     for field in meta.local_many_to_many:
         if not _is_replicated(field.remote_field.through):
-            faults.append(f"The table of {field.name} is not replicated. Give it a through model that is.")
+            faults.append(f"The table of {field.name} is not replicated. Give the field a replicated through model.")
     return faults
 
 
@@ -283,5 +295,5 @@ def _set_version_of_fixture(sender: Any, instance: Any, raw: bool, using: str, *
 
 def _refuse_removal(sender: Any, **_: Any) -> None:
     raise ReplicationError(
-        f"other databases would keep a removed {sender._meta.label}. Call delete() on the object or through its own managers"
+        f"a hard delete of {sender._meta.label} would not be replicated. Call delete() on the object or a ReplicatedQuerySet"
     )

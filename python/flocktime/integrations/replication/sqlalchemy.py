@@ -1,4 +1,6 @@
-"""Replicated rows of which the last write wins, for SQLAlchemy.
+"""Last-write-wins table replication for SQLAlchemy.
+
+With asyncio, call the functions through ``run_sync``: ``await session.run_sync(changes, Note, since)``.
 
 >>> from uuid import UUID, uuid4
 >>> from sqlalchemy.orm import DeclarativeBase
@@ -16,8 +18,6 @@
 >>> us.commit()
 >>> us.query(Note).one().stars
 5
-
-With asyncio, pass the functions to ``run_sync``: ``await session.run_sync(changes, Note, since)``.
 """
 
 from __future__ import annotations
@@ -40,24 +40,24 @@ if TYPE_CHECKING:
 
 __all__ = ["Replicated", "apply", "changes", "cursor"]
 
-_USE_TOMBSTONE = "other databases would keep a removed row of {}. Set deleted = True instead"
-_KEEP_KEY = "the key of a row of {} cannot change. Add a new row, and set deleted = True in the old row"
+_USE_TOMBSTONE = "a hard delete from {} would not be replicated. Set deleted = True instead"
+_KEEP_KEY = "the primary key of a row in {} cannot change. Add a new row, and set deleted = True in the old row"
 
 
 class Replicated:
-    """A mixin for models. Each INSERT and UPDATE that SQLAlchemy builds gives the row a greater version, and marks it as changed.
+    """A mixin for replicated models. Every INSERT and UPDATE that SQLAlchemy builds increases the row's version.
 
-    It adds the columns ``deleted``, ``sync_version`` and ``sync_position``, an index, and the table ``<name>_sync`` for cursors.
-    To delete a row, set ``deleted``. Your queries must filter such rows.
+    It adds the columns ``deleted``, ``sync_version`` and ``sync_position``, an index, and a table ``<name>_sync`` for cursors.
+    To delete a row, set ``deleted = True``, and exclude such tombstones from your queries.
 
     Attributes:
-        sync_clock: set this class attribute to the clock of this process, or to its flock.
-        deleted: whether the row is a tombstone.
-        sync_version: the timestamp of the row's latest write. ``None`` in a row from before the migration, until it is sent.
-        sync_position: the row's place in the feed of changes. ``None`` until ``changes`` has seen the row's latest write.
+        sync_clock: Set this class attribute to this process's clock, or to its flock.
+        deleted: Whether the row is a tombstone.
+        sync_version: The timestamp of the row's latest write. ``None`` for a row that predates the migration, until it is sent.
+        sync_position: The row's position in the change feed. ``None`` until ``changes`` has seen the row's latest write.
 
     Raises:
-        ReplicationError: a mapping or a statement would make databases differ, such as ``Session.delete`` or a changed key.
+        ReplicationError: A mapping or statement would make the databases diverge, such as ``Session.delete`` or a key change.
     """
 
     if TYPE_CHECKING:
@@ -77,47 +77,57 @@ class Replicated:
 
 
 def changes(session: Session, model: type[Replicated], since: int = 0) -> Batch:
-    """Return the rows that have changed after a cursor: at most 500, and 900 kB unless a single row is larger.
+    """Return a batch of the rows that have changed after a cursor.
 
-    It numbers the changed rows in a transaction of its own, so it needs the primary database.
+    A batch contains at most 500 rows and 900 kB, unless a single row is larger. This function assigns positions to the changed
+    rows in its own transaction, so it must run on the primary database.
 
     Args:
-        session: a session of the sending database, without an open transaction.
-        since: the receiver's ``cursor``, or the ``"cursor"`` of the previous batch. With 0, all rows are returned.
+        session: A session on the sending database, with no open transaction.
+        model: The replicated model.
+        since: The receiver's ``cursor``, or the ``"cursor"`` of the previous batch. Pass 0 to start from the beginning.
 
     Raises:
-        ReplicationError: the session is in a transaction, or a value has no form in JSON.
-        TypeError, ValueError: an argument has an invalid type or value.
+        ReplicationError: The session is in a transaction, or a value cannot be represented in JSON.
+        ValueError: ``since`` is out of range.
+        TypeError: An argument has the wrong type.
     """
     return _rules.changes(_table(session, model), since)
 
 
 def cursor(session: Session, model: type[Replicated], source: str) -> int:
-    """Return how far this database has applied the changes of a source: the ``since`` of the next batch. At first it is 0.
+    """Return how far this database has applied a source's changes, or 0 if it has applied none. Pass the result to ``changes``.
 
     Args:
-        session: a session of the receiving database.
-        source: your name for the sending database, 1 to 100 characters. Never reuse it for another database.
+        session: A session on the receiving database.
+        model: The replicated model.
+        source: Your name for the sending database, 1 to 100 characters. Never reuse a name for another database.
 
     Raises:
-        TypeError, ValueError: an argument has an invalid type or value.
+        ValueError: ``source`` is not a valid name.
+        TypeError: An argument has the wrong type.
     """
     return _rules.cursor(_table(session, model), source)
 
 
 def apply(session: Session, model: type[Replicated], batch: Batch, source: str | None = None) -> None:
-    """Write those rows of a batch that are newer than the table's. Batches may come in any order, and more than once.
+    """Write the rows of a batch that are newer than the stored rows.
 
-    The caller commits, or rolls back after an error of the database.
+    The call is idempotent: batches may arrive in any order and more than once. Commit the session afterwards, or roll it back
+    after a database error.
 
     Args:
-        session: a session of the receiving database.
-        source: the name under which the batch's cursor is stored, in the same transaction. ``None``: no cursor is stored.
+        session: A session on the receiving database.
+        model: The replicated model.
+        batch: A batch from ``changes``.
+        source: Your name for the sending database. The batch's cursor is stored under this name in the same transaction.
+            With ``None``, no cursor is stored.
 
     Raises:
-        ReplicationError: the batch is malformed or has other columns, or the table cannot receive rows. Nothing has changed.
-        IntegrityError: a row refers to one that has not arrived. Apply the parent table first, and try again.
-        TypeError, ValueError: an argument has an invalid type or value.
+        ReplicationError: The batch is malformed or has different columns, or the table cannot receive rows. Nothing was changed.
+        IntegrityError: A row refers to a parent row that has not arrived. Apply the parent table first, and retry.
+        ValueError: ``source`` is not a valid name.
+        TypeError: An argument has the wrong type.
     """
     _rules.apply(_table(session, model), clock_of(model), batch, source)
 
@@ -218,12 +228,10 @@ def _check_statement(state: Any) -> None:
     if statement.is_delete:
         raise ReplicationError(_USE_TOMBSTONE.format(table))
     if is_alias:
-        raise ReplicationError(
-            f"an update of an alias would not raise the versions in {table}. Update the model itself"
-        )
+        raise ReplicationError(f"an update of an alias of {table} would not be replicated. Update the model itself")
     on_conflict = getattr(statement, "_post_values_clause", None)
     if on_conflict is not None and "Nothing" not in type(on_conflict).__name__:
-        raise ReplicationError(f"an upsert would not raise the versions in {table}. Use Session.merge or update()")
+        raise ReplicationError(f"an upsert into {table} would not be replicated. Use Session.merge or update()")
 
     assigned, parameters = _assigned_columns(statement), state.parameters or {}
     if isinstance(parameters, Mapping):
