@@ -314,7 +314,7 @@ def test_the_sample(capsys: pytest.CaptureFixture[str]) -> None:
     assert run("--sample") == 0
     assert "wrong clock    stock@host-4 is behind orders, by 42.590 to 43.449 ms" in capsys.readouterr().out
     assert run() == 2
-    assert capsys.readouterr().err == "flocktime replay: name a FILE, or try --sample\n"
+    assert capsys.readouterr().err == "flocktime replay: no input: pass a FILE, or try --sample\n"
 
 
 def test_a_narrow_terminal() -> None:

@@ -79,8 +79,8 @@ def test_wrong_usage(arguments: list[str], capsys: pytest.CaptureFixture[str]) -
     ("arguments", "message"),
     [
         (["--scenario", "lam"], "unknown scenario 'lam'; did you mean lan"),
-        (["--scenario", "gcp"], "gcp: needs measured round trips: give their folder with --latencies"),
-        (["--scenario", "gcp", "--latencies", "nowhere"], "nowhere: not a folder with files *.dat"),
+        (["--scenario", "gcp"], "gcp: needs measured round trips: pass their directory with --latencies"),
+        (["--scenario", "gcp", "--latencies", "nowhere"], "nowhere: not a directory that contains *.dat files"),
         (["--file", "nowhere.json"], "nowhere.json: No such file or directory"),
     ],
 )

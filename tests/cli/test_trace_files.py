@@ -167,6 +167,14 @@ def test_replay_keeps_its_output_if_nothing_was_read() -> None:
     assert Path("merged.jsonl").read_text() == "earlier"
 
 
+def test_a_missing_output_directory_does_not_become_a_file(capsys: Capture) -> None:
+    """The trailing slash shows that the user meant a directory."""
+    with pytest.raises(SystemExit, match="2"):
+        main(["deskew", str(shop().written(Path())), "--output", "out/"])
+    assert "the directory out/ does not exist" in capsys.readouterr().err
+    assert not Path("out").exists()
+
+
 def test_replay_writes_text_under_any_name() -> None:
     """Only ``deskew`` compresses its output."""
     assert main(["replay", str(shop().written(Path())), "--output", "merged.gz"]) == 0
@@ -177,13 +185,15 @@ def test_replay_writes_text_under_any_name() -> None:
 @pytest.mark.skipif(sys.platform != "linux", reason="needs Linux")
 @pytest.mark.parametrize("command", ["deskew", "replay"])
 def test_a_failed_write(command: str) -> None:
-    """It has the exit code 2, and leaves the earlier output as it was."""
+    """It has the exit code 2, reports the path, and leaves the earlier output as it was."""
     arguments = [sys.executable, "-m", "flocktime", command, str(shop().written(Path()))]
     with Path("/dev/full").open("w") as full:
         assert subprocess.run(arguments, stdout=full, stderr=subprocess.DEVNULL, check=False).returncode == 2
     Path("output").write_text("earlier")
     limited = ["sh", "-c", 'ulimit -f 1; exec "$@"', "sh", *arguments, "--output", "output"]
-    assert subprocess.run(limited, capture_output=True, check=False).returncode == 2
+    failed = subprocess.run(limited, capture_output=True, check=False)
+    assert failed.returncode == 2
+    assert b" output: File too large" in failed.stderr
     assert Path("output").read_text() == "earlier"
     assert sorted(os.listdir()) == ["output", "traces.jsonl"]  # noqa: PTH208
 

@@ -349,13 +349,13 @@ def test_links_pipes_and_other_files_remain(tmp_path: Path) -> None:
     ("arguments", "reason"),
     [
         (["traces.json", "--output", "traces.json"], "would overwrite the input"),
-        (["traces.json", "--output", "."], "is a folder: name a file in it"),
+        (["traces.json", "--output", "."], "is a directory: for one input file or --trace, pass a file name"),
         (["traces.json", "--reference", "nobody"], "no process or clock of the recording has the name 'nobody'"),
         (["traces.json", "--reference", "stok"], "has the name 'stok'; did you mean stock?"),
         (["traces.json", "--trace", "abc"], "no span has the trace id"),
         (["missing.json"], "No such file"),
         (["traces.json", "--output", "x" * 300], "File name too long"),
-        (["traces.json", "--output", "missing/traces.json"], "the folder missing does not exist"),
+        (["traces.json", "--output", "missing/traces.json"], "the directory missing does not exist"),
         (["traces.json", "traces.json", "--output", "/"], "several files are called traces.json"),
     ],
 )

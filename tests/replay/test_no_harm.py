@@ -78,7 +78,8 @@ def test_a_harmful_correction_is_named(tmp_path: Path) -> None:
     assert correction.moved == 0
     assert correction.report()[0].startswith("the clocks seem to differ")
     assert any(
-        "more calls from" in line and line.endswith("instead of 0: its times stay") for line in correction.report()
+        "more calls from" in line and line.endswith("instead of 0: its times were not changed")
+        for line in correction.report()
     )
 
 

@@ -197,7 +197,7 @@ def test_a_far_region_does_not_decide() -> None:
     found = solve(evidence)
     assert found.moves == {}
     assert "stock may be" in found.notes[0]
-    assert "or web wrong" in found.notes[0]
+    assert "or web may be wrong" in found.notes[0]
 
 
 def test_of_large_groups_none_is_right() -> None:
@@ -207,7 +207,7 @@ def test_of_large_groups_none_is_right() -> None:
     found = solved(system)
     assert found.moves == {}
     assert re.match(r"orders, payment, pricing and stock may be (499|500)\.", found.notes[0])
-    assert found.notes[0].endswith(" ms behind, or the others wrong: all times stay")
+    assert found.notes[0].endswith(" ms behind, or the others may be wrong: their times were not changed")
     found = solved(system, "gateway")
     assert found.moves.keys() == slept.keys()
     assert off(system, found) == 0

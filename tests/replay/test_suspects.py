@@ -9,7 +9,7 @@ from typing import Any
 
 import pytest
 
-from flocktime.replay import Diagnosis
+from flocktime.replay import Diagnosis, Suspect
 
 from .logs import replayed
 from .systems import HOSTS, SECOND, Clock, System
@@ -263,3 +263,8 @@ def test_two_clocks_that_agree_are_no_alternatives() -> None:
     system = System(3, slept).run(30, 60)
     system.spans = [span for span in system.spans if span.host != "worker"]  # seven clocks against two
     assert replayed(as_zipkin(system)).diagnosis.suspects == []
+
+
+def test_bounds_that_round_to_the_same_number_are_printed_once() -> None:
+    """A range such as "3.000 to 3.000 s" would look like a mistake."""
+    assert Suspect("stock", False, 1, "shop", 2_999_900, 3_000_100, False).amount() == "by 3.000 s"

@@ -49,7 +49,7 @@ def test_invalid_lines(tmp_path: Path, text: str, message: str) -> None:
 def test_folders_without_files(tmp_path: Path) -> None:
     """An empty or missing folder is refused."""
     for folder in (tmp_path, tmp_path / "none"):
-        with pytest.raises(ScenarioError, match=r"not a folder with files \*\.dat"):
+        with pytest.raises(ScenarioError, match=r"not a directory that contains \*\.dat files"):
             read_latencies(folder)
 
 

@@ -3,9 +3,12 @@
 from __future__ import annotations
 
 import argparse
+import os
 import re
 import sys
 from collections import Counter
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
@@ -23,17 +26,17 @@ from flocktime.cli.trace_options import (
 )
 from flocktime.replay import LogError
 from flocktime.replay._viewers import VIEWERS
-from flocktime.replay.deskew import Correction, OneTrace, find_correction
+from flocktime.replay.deskew import Correction, OneTrace, Output, find_correction
 from flocktime.replay.formats.text import OnRead, files_of
 from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
-Correct the times of wrong clocks in traces: write the same file, in which the spans of these clocks are moved and marked.
-Reads traces as JSON (OTLP, Jaeger, Zipkin v2), also compressed; all files are one recording. Times are left alone where
-the recording does not show which clock is wrong. Only of two clocks, that of the service that starts more traces counts
-as right, unless --reference names the other. No pair of services gets more calls out of order, and durations never
-change. Exit code: 2 if a file cannot be read or written,
-else 3 if no clocks could be compared, else 0."""
+Correct clock skew in traces. Writes a copy of the input in which the spans from wrong clocks are moved and marked, and
+prints a report to standard error. Reads traces as JSON (OTLP, Jaeger, Zipkin v2), optionally compressed, and analyses all
+files together. If the traces do not show which clock is wrong, the times are left unchanged. If there are only two clocks,
+the service with more root spans is trusted, unless you pass --reference. Durations never change, and no pair of services
+ends up with more calls out of order. Exit codes, in order of precedence: 2 if a file cannot be read or written, 3 if no
+call or message connects two processes, otherwise 0."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -43,22 +46,34 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action=Files,
         type=input_file,
         metavar="FILE",
-        help="traces as JSON, or a folder of them; -: standard input",
+        help="a JSON trace file, a directory of trace files, or - for standard input",
     )
-    where = "write to this file, or for several files into this folder (default: standard output)"
-    parser.add_argument("--output", type=Path, metavar="PATH", help=where + "; a name that ends with .gz is compressed")
-    parser.add_argument("--trace", type=_trace_id, metavar="ID", help="write only this trace, as one document")
-    parser.add_argument("--viewer", choices=VIEWERS, help="write that trace in the shape that this viewer imports")
-    parser.add_argument("--reference", metavar="NAME", help="a service, host or node whose clocks are right")
-    what = "draw the latencies between each pair of machines, before and after, as .png or .svg"
+    parser.add_argument(
+        "--output",
+        type=_output_path,
+        metavar="PATH",
+        help="the output file (default: standard output), or an existing directory if the input is a directory or several "
+        "files. A file whose name ends with .gz is compressed",
+    )
+    parser.add_argument("--trace", type=_trace_id, metavar="ID", help="write only this trace, as one JSON document")
+    parser.add_argument("--viewer", choices=VIEWERS, help="with --trace: write JSON that this viewer can import")
+    parser.add_argument("--reference", metavar="NAME", help="trust the clocks of this service, process, host or node")
+    what = "plot the latencies between machines before and after the correction to a .png or .svg file"
     parser.add_argument("--chart", type=picture, metavar="FILE", help=what)
     add_limits(parser)
     parser.set_defaults(json=False)
 
 
+def _output_path(text: str) -> Path:
+    """``Path`` drops a trailing slash, which would turn the name of a missing directory into the name of a file."""
+    if text.endswith(("/", os.sep)) and not os.path.isdir(text):  # noqa: PTH112  # Path.is_dir raises for a long name
+        raise argparse.ArgumentTypeError(f"the directory {text} does not exist: create it, or pass a file name")
+    return Path(text)
+
+
 def _trace_id(text: str) -> str:
     if not re.fullmatch(r"(0x)?[0-9a-fA-F]{1,32}", text):
-        raise argparse.ArgumentTypeError(f"the id of a trace has up to 32 hexadecimal digits, not {text!r}")
+        raise argparse.ArgumentTypeError(f"a trace id must be 1 to 32 hexadecimal digits, not {text!r}")
     return text
 
 
@@ -79,7 +94,7 @@ def run(options: argparse.Namespace) -> int:
         if options.chart is not None:
             from flocktime.cli.deskew_chart import draw
 
-            with complete_file(options.chart) as write:
+            with _output_file(options.chart) as write:
                 write(draw(correction, options.chart.suffix[1:].lower()))
     except (LogError, ValueError, OSError) as error:
         if isinstance(error, OSError) and options.output is None:
@@ -98,32 +113,46 @@ def _targets(options: argparse.Namespace) -> list[Path | None]:
     is_many = options.trace is None and (len(files) > 1 or files != options.files)
     is_folder = output is not None and output.is_dir()
     if is_many and not is_folder:
-        missing = "" if output is None else f": {output} is no folder"
-        raise ValueError(f"several files need --output FOLDER, which must exist, or --trace ID{missing}")
+        missing = "" if output is None else f": {output} is not a directory"
+        raise ValueError(f"several files need an existing directory as --output, or --trace ID{missing}")
     if is_folder and not is_many:
-        raise ValueError(f"--output {output} is a folder: name a file in it")
+        raise ValueError(f"--output {output} is a directory: for one input file or --trace, pass a file name")
     if output is not None and not output.parent.is_dir():
-        raise ValueError(f"--output {output}: the folder {output.parent} does not exist")
+        raise ValueError(f"--output {output}: the directory {output.parent} does not exist")
     targets = [output / file.name if output is not None and is_folder else output for file in files]
     for file, target in zip(files, targets, strict=True):
         if target is not None and target.exists() and file.exists() and target.samefile(file):
             raise ValueError(f"--output {output} would overwrite the input {file}")
     name, count = Counter(file.name for file in files).most_common(1)[0]
     if is_many and count > 1:
-        raise ValueError(f"several files are called {name}: only one of them can be written into {output}")
+        raise ValueError(
+            f"several files are called {name}: they would overwrite each other in {output}, so rename them"
+        )
     return targets
+
+
+@contextmanager
+def _output_file(path: Path | None) -> Iterator[Output]:
+    """``complete_file`` whose errors contain the path. The OS reports no path, or only that of the temporary file."""
+    try:
+        with complete_file(path) as write:
+            yield write
+    except OSError as error:
+        if path is None:
+            raise
+        raise ValueError(f"cannot write {path}: {error.strerror or error}") from error
 
 
 def _write(correction: Correction, targets: list[Path | None], options: argparse.Namespace, on_read: OnRead) -> None:
     files = files_of(options.files)
     if options.trace is None:
         for file, target in zip(files, targets, strict=True):
-            with complete_file(target) as write:
+            with _output_file(target) as write:
                 correction.write(file, write, on_read)
         return
     found = OneTrace(options.trace)
     for file in files:
         correction.write(file, found.write, on_read)
     document = found.document(options.viewer)
-    with complete_file(options.output) as write:
+    with _output_file(options.output) as write:
         write(document)

@@ -30,31 +30,37 @@ if TYPE_CHECKING:
 
 
 DESCRIPTION = """\
-Simulate a flock: the production protocol and clocks in a world with wrong clocks, bad networks and faulty members,
-judged by true time. The same scenario and seed always give the same run. Exit code: 0 if all limits are met, 1 if one
-is missed, 2 for wrong input."""
+Simulate a flock: run the production protocol and clocks with wrong clocks, unreliable networks and Byzantine members, and
+check the results against true time. The same scenario and seed always produce the same run. Exit codes: 0 if all limits
+are met, 1 if a limit is not met, 2 for invalid input."""
 
 MAX_SEEDS = 1_000
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     what = parser.add_mutually_exclusive_group(required=True)
-    what.add_argument("--list", action="store_true", help="list the scenarios and their limits")
-    what.add_argument("--scenario", metavar="NAME", help="a scenario of the list")
-    what.add_argument("--file", type=Path, metavar="FILE", help="your own scenario, as JSON")
+    what.add_argument("--list", action="store_true", help="list the built-in scenarios and their limits")
+    what.add_argument("--scenario", metavar="NAME", help="run this built-in scenario")
+    what.add_argument("--file", type=Path, metavar="FILE", help="run your own scenario from a JSON file")
     add = parser.add_argument
-    add("--nodes", type=whole(1, 20_000), metavar="N", help="number of members, instead of the scenario's")
-    add("--seconds", type=number(1, 100_000), metavar="T", help="simulated time, instead of the scenario's")
-    add("--seed", type=whole(0, 2**64 - 1), default=1, metavar="S", help="first seed (default: %(default)s)")
+    add("--nodes", type=whole(1, 20_000), metavar="N", help="override the number of members")
+    add("--seconds", type=number(1, 100_000), metavar="T", help="override the simulated duration, in seconds")
+    add(
+        "--seed",
+        type=whole(0, 2**64 - 1),
+        default=1,
+        metavar="S",
+        help="random seed of the first run (default: %(default)s)",
+    )
     add("--seeds", type=whole(1, MAX_SEEDS), default=1, metavar="K", help="number of runs, with seeds S, S+1, ...")
     add(
         "--latencies",
         type=Path,
         metavar="DIR",
-        help="folder with measured round trips: files PLACE.dat with lines min/avg/max/mdev:PLACE, milliseconds",
+        help="directory of measured round-trip times: one PLACE.dat per location, with lines min/avg/max/mdev:PLACE in ms",
     )
     add("--json", action="store_true", help="print verdicts and runs as JSON")
-    add("--plot", type=picture, metavar="FILE", help="draw skew and states over time, as .png or .svg")
+    add("--plot", type=picture, metavar="FILE", help="plot skew and member states over time to a .png or .svg file")
 
 
 def run(options: argparse.Namespace) -> int:

@@ -119,13 +119,13 @@ def add_limits(parser: argparse.ArgumentParser) -> None:
         "--max-events",
         type=whole(1, MAX_EVENTS),
         metavar="N",
-        help="refuse logs with more events (default: 200000, but any number in OTLP lines)",
+        help="reject input with more than N events (default: 200000, or no limit for OTLP JSON Lines)",
     )
     parser.add_argument(
         "--max-mib",
         type=whole(1, MAX_MIB),
         metavar="N",
-        help=f"refuse larger files (default: 64 MiB, but any size of OTLP lines; at most {MAX_MIB})",
+        help=f"reject files larger than N MiB, at most {MAX_MIB} (default: 64, or no limit for OTLP JSON Lines)",
     )
 
 

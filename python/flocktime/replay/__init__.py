@@ -1,4 +1,7 @@
-"""Judge recorded logs: which effects do their wall clocks sort before their causes, and whose clock is wrong?
+"""Analyse recorded traces and logs: find wrong clocks, correct clock skew and measure tail latency.
+
+``read_log`` and ``replay`` find inversions (effects that the wall clocks sort before their causes) and the clock that
+explains them. ``find_correction`` corrects traces. ``slow_calls`` finds the service whose slow calls cost the most time.
 
 >>> from flocktime.replay import read_log, replay
 >>> log = '''\\

@@ -1,8 +1,8 @@
-"""Correct the times of wrong clocks in files of traces.
+"""Correct clock skew in trace files, like ``flocktime deskew``.
 
-Clocks are corrected, never single spans: the spans of a process follow the correction of its clock, and no duration changes.
-All else in a file stays as it is. A moved span has a mark that says by how much it was moved, from which all readers of
-flocktime restore its recorded times.
+A correction applies to a clock, never to a single span: all spans of a process move with its clock, and durations do not
+change. The rest of the file is preserved. Each moved span is marked with the amount by which it was moved, so that flocktime
+can restore the recorded times when it reads the file again.
 """
 
 from __future__ import annotations
@@ -37,7 +37,7 @@ from flocktime.replay.spans import Span, record
 
 __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
 
-#: Takes a corrected file in pieces.
+#: A function that receives a corrected file in chunks of bytes.
 Output: TypeAlias = Callable[[bytes], object]
 
 #: A document on a line, with another one on the next.
@@ -47,14 +47,14 @@ _INDENTED: Final = re.compile(r"[\[{](\r?\n)([ \t]+)")
 
 @dataclass(slots=True)
 class Correction:
-    """The wrong clocks of a recording, which may consist of several files.
+    """The clock corrections for a recording of one or more files. ``find_correction`` returns it.
 
     Attributes:
-        offsets: by how much each clock is wrong.
-        evidence: what the recording says about its clocks.
-        names: the process of each service and address.
-        notes: remarks on parts that were ignored.
-        is_lines: whether all files are OTLP lines, which the compiled core writes.
+        offsets: The correction for each wrong clock.
+        evidence: The latencies measured between processes, from which the offsets were estimated.
+        names: The process name for each ``(service, address)`` pair.
+        notes: Messages about parts of the input that were ignored.
+        is_lines: Whether all files are OTLP JSON Lines, which the compiled core rewrites as a stream.
     """
 
     offsets: Offsets
@@ -70,16 +70,16 @@ class Correction:
 
     @property
     def moved(self) -> int:
-        """Number of spans whose clock is corrected."""
+        """The number of spans in the processes whose clocks are corrected."""
         return sum(self.evidence.processes[process].spans for process in self.offsets.moves)
 
     @property
     def out_of_order(self) -> tuple[int, int]:
-        """The number of calls between processes that are out of order, without and with the correction."""
+        """The number of calls between processes that are out of order, as ``(before, after)`` the correction."""
         return self.offsets.out_of_order
 
     def report(self) -> list[str]:
-        """What was found, as sentences."""
+        """Return the lines of the report that ``flocktime deskew`` prints."""
         found = self._moved_in_words() if self.offsets.moves else [f"{self._why_nothing_moved()}: nothing was changed"]
         (before, after), calls = self.out_of_order, self.offsets.calls
         if before:
@@ -108,15 +108,26 @@ class Correction:
         return "all clocks agree, as far as the calls show"
 
     def by_us(self, process: str, trace: str, start_us: int) -> int:
-        """The time by which a span must be moved, in microseconds; 0 if it stays."""
+        """Return the microseconds to add to the times of a span, or 0 if the span needs no correction.
+
+        Args:
+            process: The name of the process that recorded the span.
+            trace: The last 16 hexadecimal digits of the trace id.
+            start_us: The recorded start of the span, in microseconds since 1970.
+        """
         return round(self.offsets.by_ns(process, trace, start_us * 1000) / 1000)
 
     def write(self, path: FilePath, output: Output, on_read: OnRead | None = None) -> None:
-        """Write a file of the recording with corrected times.
+        """Read one file of the recording again, and write it with corrected times.
+
+        Args:
+            path: The input file. It is not modified.
+            output: Receives the result in chunks of bytes. Pass the ``write`` method of a binary file, for example.
+            on_read: A progress callback. It receives the size in bytes of each chunk that was read.
 
         Raises:
-            LogError: the file cannot be read.
-            OSError: the output cannot be written.
+            LogError: The input cannot be read.
+            OSError: The output cannot be written.
         """
         if self.is_lines:
             writer = _Writer(self, path, output, on_read)
@@ -125,7 +136,7 @@ class Correction:
             output(self.corrected(b"".join(contents(path, -1, on_read))))
 
     def corrected(self, data: bytes) -> bytes:
-        """JSON documents with corrected times; the same bytes if no clock is wrong."""
+        """Return the JSON documents in ``data`` with corrected times. If no clock is wrong, ``data`` is returned unchanged."""
         if not self.offsets.moves:
             return data
         parts: list[str] = []
@@ -197,17 +208,17 @@ def _dumped(value: Any, source: str) -> str:
 
 
 class OneTrace:
-    """Takes corrected files, and keeps the spans of one trace."""
+    """Extracts a single trace from corrected files. Pass its ``write`` method to ``Correction.write``, then call ``document``."""
 
     def __init__(self, trace: str) -> None:
-        """``trace``: its id, as hexadecimal digits."""
+        """Select the trace whose id is ``trace``, in hexadecimal digits."""
         self._id = f"{int(trace, 16):016x}"
         in_base64 = b64encode(bytes.fromhex(self._id.rjust(32, "0"))).decode()[:21].lower()
         self._written = self._id[-16:].lstrip("0"), in_base64, in_base64.replace("+", "-").replace("/", "_")
         self._found: dict[str, list[Any]] = {}
 
     def write(self, data: bytes) -> None:
-        """Search whole JSON documents."""
+        """Collect the spans of the trace from ``data``, which must consist of complete JSON documents."""
         text = valid_escapes(data.decode(*encoding(data)))
         parts = text.split("\n") if _LINES.match(text) else [text]  # a string may contain other line separators
         for part in parts:
@@ -217,11 +228,14 @@ class OneTrace:
                         self._add(json.loads(part[document.start : document.end], strict=False))
 
     def document(self, viewer: str | None = None) -> bytes:
-        """One document with all that was found, in the shape that ``"grafana"``, ``"jaeger"`` or ``"zipkin"`` imports.
+        """Return the collected spans as one JSON document.
+
+        Args:
+            viewer: ``"grafana"``, ``"jaeger"`` or ``"zipkin"``, to produce the JSON structure that this viewer imports.
 
         Raises:
-            LogError: no file has this trace, or the viewer does not import its format.
-            ValueError: the viewer is unknown.
+            LogError: The trace was not found, or the viewer cannot import its format.
+            ValueError: The viewer is unknown.
         """
         if viewer not in (None, *VIEWERS):
             raise ValueError(f"viewer must be one of {', '.join(VIEWERS)}, got {viewer!r}")
@@ -300,20 +314,24 @@ def find_correction(
     limits: Limits | None = None,
     on_read: OnRead | None = None,
 ) -> Correction:
-    """Find the wrong clocks of a recording, from the order of causes and effects alone.
+    """Find the wrong clocks in traces and compute their corrections, using only the order of causes and effects.
 
-    No correction is kept that would put more calls between any two processes out of order.
+    A correction is discarded if it would put more calls between any two processes out of order.
 
     Args:
-        paths: its files or folders. They are read again by ``write``, so a pipe will not do.
-        reference: a service, process, host or node whose clocks are right. Otherwise that of most others is.
-        limits: the largest files that are read; ``None``: OTLP lines of any size, others as ``read_log`` reads them.
-        on_read: called with the number of bytes of each piece that was read.
+        paths: A list of trace files or directories, which are analysed together. Do not pass a pipe, because
+            ``Correction.write`` reads the files again.
+        reference: A service, process, host or Kubernetes node whose clocks are correct. By default the majority is trusted.
+        limits: Size limits. With ``None``, OTLP JSON Lines may have any size, and other formats have the default ``Limits``.
+        on_read: A progress callback. It receives the size in bytes of each chunk that was read.
+
+    Returns:
+        The corrections. No file is changed: call ``Correction.write`` to apply them.
 
     Raises:
-        LogError: a file cannot be read.
-        ValueError: the recording has no such reference.
-        TypeError: ``paths`` is a single path.
+        LogError: A file cannot be read.
+        ValueError: ``reference`` does not occur in the traces.
+        TypeError: ``paths`` is a single path instead of a list.
 
     >>> find_correction(["missing.json"])
     Traceback (most recent call last):

@@ -36,17 +36,17 @@ def unlimited_clock(node: int, source: ManualSource) -> ReplayClock:
 
 @dataclass(slots=True, repr=False)
 class ReplayResult:
-    """A recording whose events have timestamps, and the verdicts on its wall times and on these timestamps.
+    """The result of ``replay``: a timestamp for each event, the inversions, and a diagnosis of the clocks.
 
     Attributes:
-        recording: the events and the causal edges between them.
-        timestamps: the timestamp of each event, in the order of ``recording.events``.
-        by_wall_clock: the verdict on the recorded wall times, or on the order of lines if the log has no times.
-        by_timestamp: the verdict on the timestamps.
-        repeated: number of timestamps that another event already has.
-        strayed: number of timestamps that are earlier than the clock of their process, or later than every clock in
-            their causal past.
-        diagnosis: which process probably has a wrong wall clock.
+        recording: The events and the causal edges between them.
+        timestamps: The timestamp of each event, in the order of ``recording.events``.
+        by_wall_clock: The inversions when events are sorted by wall-clock time, or by line if the log has no times.
+        by_timestamp: The inversions when events are sorted by timestamp.
+        repeated: The number of duplicate timestamps.
+        strayed: The number of timestamps that are earlier than the wall clock of their process, or later than every wall
+            clock in their causal past.
+        diagnosis: Which processes probably have a wrong wall clock.
     """
 
     recording: Recording
@@ -63,29 +63,33 @@ class ReplayResult:
 
     @property
     def contradictions(self) -> int:
-        """Number of timestamps that break a guarantee of flocktime. It is 0, or flocktime has a defect."""
+        """The number of violations of flocktime's guarantees. Any value other than 0 indicates a bug in flocktime."""
         return len(self.by_timestamp.inverted) + self.repeated + self.strayed
 
     def ordered(self) -> list[tuple[Timestamp, Event]]:
-        """All events with their timestamps, in causal order."""
+        """Return all ``(timestamp, event)`` pairs in causal order."""
         return sorted(zip(self.timestamps, self.recording.events, strict=True), key=lambda pair: pair[0])
 
     def inversions(self) -> list[tuple[Event, Event]]:
-        """Every cause and effect that the log's own times put in the wrong order."""
+        """Return the ``(cause, effect)`` pairs that the recorded wall-clock times put in the wrong order."""
         events = self.recording.events
         return [(events[edge.cause], events[edge.effect]) for edge in self.by_wall_clock.inverted]
 
 
 def replay(recording: Recording, *, number: int = 1, make_clock: ClockFactory = unlimited_clock) -> ReplayResult:
-    """Give every event of a recording a timestamp, and judge wall times and timestamps by the causal edges.
+    """Assign a timestamp to every event, then check both wall-clock times and timestamps against the causal edges.
 
     Args:
-        recording: what ``read_log`` returned.
-        number: distinguishes the node ids of several recordings, from 1.
-        make_clock: creates the clocks, to show that a clock with a broken rule is detected.
+        recording: The result of ``read_log``.
+        number: A number from 1 upwards that becomes part of the node ids. If you merge the events of several recordings,
+            give each recording a different number.
+        make_clock: Creates the clock of a process from a node id and a time source. Tests use it to inject broken clocks.
+
+    Returns:
+        The timestamps, the inversions and a diagnosis of the clocks.
 
     Raises:
-        LogError: the causal order of the recording is a cycle.
+        LogError: The causal edges contain a cycle.
     """
     readings = _readings(recording)
     timestamps, strayed = _timestamps(recording, readings, number, make_clock)

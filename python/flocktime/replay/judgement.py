@@ -16,12 +16,12 @@ __all__ = ["Verdict", "judge_timestamps", "judge_wall_times", "resolution_us"]
 
 @dataclass(slots=True, repr=False)
 class Verdict:
-    """How one order of events treats the causal edges between them.
+    """The result of checking an order of events against their causal edges.
 
     Attributes:
-        judged: number of edges between two events that both have a time.
-        inverted: the edges whose effect is sorted before its cause.
-        largest_us: the largest time by which an effect is sorted before its cause, in microseconds.
+        judged: The number of edges checked. An edge is checked only if both of its events have a time.
+        inverted: The edges whose effect sorts before its cause.
+        largest_us: The largest interval by which an effect precedes its cause, in microseconds.
     """
 
     judged: int = 0
@@ -33,7 +33,12 @@ class Verdict:
 
 
 def judge_wall_times(edges: Iterable[Edge], wall_us: Sequence[int | None]) -> Verdict:
-    """Find the effects with an earlier wall time than their cause. Equal times do not count as inverted."""
+    """Find the edges whose effect has an earlier wall-clock time than its cause. Equal times are not an inversion.
+
+    Args:
+        edges: The causal edges to check.
+        wall_us: The time of each event in microseconds, or ``None`` if it is unknown. The edges index this sequence.
+    """
     verdict = Verdict()
     for edge in edges:
         cause_us, effect_us = wall_us[edge.cause], wall_us[edge.effect]
@@ -47,7 +52,12 @@ def judge_wall_times(edges: Iterable[Edge], wall_us: Sequence[int | None]) -> Ve
 
 
 def judge_timestamps(edges: Iterable[Edge], timestamps: Sequence[Timestamp]) -> Verdict:
-    """Find the effects whose timestamp is not strictly greater than that of their cause, which flocktime rules out."""
+    """Find the edges whose effect does not have a strictly greater timestamp than its cause. A correct clock produces none.
+
+    Args:
+        edges: The causal edges to check.
+        timestamps: The timestamp of each event. The edges index this sequence.
+    """
     verdict = Verdict()
     for edge in edges:
         cause, effect = timestamps[edge.cause], timestamps[edge.effect]

@@ -25,12 +25,12 @@ MAX_QUOTED: Final = 60
 
 
 class LogError(ValueError):
-    """A log cannot be judged: it is unreadable, malformed or larger than a limit.
+    """A trace file or log is unreadable, malformed or larger than a limit.
 
     Attributes:
-        reason: what is wrong.
-        line: the line of the log, from 1; ``None`` if no single line is at fault.
-        file: the file of that line; empty if the log was not read from a path.
+        reason: What is wrong.
+        line: The line number, starting at 1, or ``None`` if the error does not concern a single line.
+        file: The path of the file. Empty if the log was not read from a path.
     """
 
     def __init__(self, reason: str, line: int | None = None, file: str = "") -> None:
@@ -47,12 +47,12 @@ class LogError(ValueError):
 
 @dataclass(frozen=True, slots=True)
 class Limits:
-    """The largest log that is read.
+    """Size limits for reading traces and logs. Input that exceeds a limit is rejected with ``LogError``.
 
     Attributes:
-        max_mib: size of the file, in MiB.
-        max_events: number of events.
-        max_clock_entries: number of entries in all vector clocks together.
+        max_mib: The maximum size of each file, in MiB.
+        max_events: The maximum number of events. A span has two events: its start and its end.
+        max_clock_entries: The maximum total number of entries in all vector clocks.
     """
 
     max_mib: int = 64
@@ -62,15 +62,15 @@ class Limits:
 
 @dataclass(frozen=True, slots=True)
 class Event:
-    """One event of a log.
+    """One event of a recording, such as a log entry or the start of a span.
 
     Attributes:
-        process: the process in which it happened.
-        label: its description.
-        wall_us: its recorded wall time, in microseconds since 1970; ``None`` if the log has none.
-        line: its line in the log, from 1.
-        order: its place among the events of its process. Events with equal places keep the order of their lines.
-        file: the file of that line; empty if the log was not read from a path.
+        process: The name of the process in which the event happened.
+        label: The log message, or the name of the span and what happened.
+        wall_us: The recorded wall-clock time in microseconds since 1970, or ``None`` if no time was recorded.
+        line: The line number in the file, starting at 1.
+        order: The sort key of the event within its process. Ties are broken by line order.
+        file: The path of the file. Empty if the log was not read from a path.
     """
 
     process: str
@@ -95,10 +95,14 @@ class EdgeKind(Enum):
 
 @dataclass(frozen=True, slots=True)
 class Edge:
-    """``cause`` happened before ``effect``. Both are positions in the list of events.
+    """A happened-before relation between two events.
 
-    ``is_message`` marks the edges on which a replay sends a timestamp. All other edges follow from the messages and the
-    order within each process; they are judged, too.
+    Attributes:
+        cause: The index of the earlier event in ``Recording.events``.
+        effect: The index of the later event.
+        kind: Why the order is known.
+        is_message: Whether ``replay`` sends a timestamp along this edge. The other edges follow from the messages and from
+            the order within each process. ``replay`` checks both sorts of edge.
     """
 
     cause: int
@@ -109,16 +113,16 @@ class Edge:
 
 @dataclass(slots=True, repr=False)
 class Recording:
-    """A log that was read and checked.
+    """Validated trace data from one run of a system: events and the causal edges between them. ``read_log`` returns it.
 
     Attributes:
-        format: the name of its format.
-        events: its events, in the order of the log.
-        edges: which event happened before which, as far as the log implies it.
-        resolutions_us: the unit in which the clock of each process is recorded, such as 1,000 for whole milliseconds.
-            Smaller differences between two clocks say nothing.
-        notes: remarks on parts of the log that were ignored.
-        evidence: what its spans say about their clocks.
+        format: The name of the input format.
+        events: The events, in input order.
+        edges: The happened-before relations that the input implies.
+        resolutions_us: The clock resolution of each process in microseconds, such as 1,000 for whole milliseconds.
+            Smaller differences between two clocks are not evidence of clock skew.
+        notes: Messages about parts of the input that were ignored.
+        evidence: The latencies measured between processes, from which clock offsets are estimated.
     """
 
     format: str
@@ -133,12 +137,12 @@ class Recording:
 
     @property
     def has_times(self) -> bool:
-        """Whether any event has a wall time."""
+        """Whether any event has a wall-clock time."""
         return any(event.wall_us is not None for event in self.events)
 
     @property
     def processes(self) -> list[str]:
-        """All processes, in the order of their first events."""
+        """The names of all processes, in order of first appearance."""
         return list(dict.fromkeys(event.process for event in self.events))
 
 

@@ -1,6 +1,7 @@
-"""Simulated flocks: the production protocol and clocks in a world with faults, judged by true time.
+"""A deterministic simulator that runs the production flock protocol and clocks with injected faults.
 
-``simulate`` runs one scenario. ``CATALOGUE`` has scenarios with limits for their results. See ``docs/simulation.md``.
+``simulate`` runs one scenario. ``CATALOGUE`` contains the built-in scenarios, each with limits that its results must meet.
+See ``docs/simulation.md``.
 """
 
 from flocktime._common.former import keep_names

@@ -37,19 +37,28 @@ from flocktime.simulation.scenario import Limit, Scenario
 
 __all__ = ["CATALOGUE", "custom_scenario", "find_scenario"]
 
-#: All scenarios by name.
+#: All built-in scenarios, by name.
 CATALOGUE: Final[dict[str, Scenario]] = {}
 
 
 def find_scenario(name: str) -> Scenario:
-    """A scenario of the catalogue. An unknown name raises ``ScenarioError``, with similar names."""
+    """Return the built-in scenario with this name.
+
+    Raises:
+        ScenarioError: The name is unknown. The message suggests similar names.
+    """
     if name in CATALOGUE:
         return CATALOGUE[name]
     raise ScenarioError(f"unknown scenario {name!r}{similar(name, CATALOGUE)}")
 
 
 def custom_scenario(data: Mapping[str, Any], name: str) -> Scenario:
-    """A scenario of the user's own, with the limits that hold in every run."""
+    """Wrap your own input for ``simulate`` in a ``Scenario`` that checks the safety limits and reports the skew.
+
+    Args:
+        data: The fields of the scenario.
+        name: The name to use if ``data`` has no ``name`` field.
+    """
     limits = (skew(None), _MEDIAN_SKEW, _within_1ms(None), _WITHIN_100US, *SAFETY)
     return Scenario(str(data.get("name") or name), "a scenario of your own", data, limits, group="your own")
 
@@ -118,7 +127,7 @@ for _name, _view in (("contraction-machine", 16), ("contraction-machine-4", 4)):
     _add(
         "contraction",
         _name,
-        f"whole members without a gate, {_view} partners each",
+        f"the full protocol without an outlier threshold, {_view} partners each",
         Limit("spread left by a round", "", spread_left(6, 16)),
         seconds=40,
         everywhere=(),
@@ -174,7 +183,7 @@ for _name, _description, _limits, _fields in (
     ("gcp", "measured round trips between 20 regions", [skew(1000)], {"seconds": 600, "needs_latencies": True}),
     ("loopback", "16 processes of one machine", [skew(None), _pairs(50), _within_1ms(30)], _LOOPBACK),
     ("lossy", "5 % of packets lost, 2 % duplicated, 1 % damaged", [skew(None), _pairs(300)], {"network": _LOSSY}),
-    ("asymmetric", "100 µs between both directions", [skew(None)], {"network": {"asymmetry_us": 100}}),
+    ("asymmetric", "latency asymmetry of 100 µs", [skew(None)], {"network": {"asymmetry_us": 100}}),
 ):
     _add("other networks", _name, _description, *_limits, _MEDIAN_SKEW, **_fields)
 
@@ -247,10 +256,10 @@ for _name, _description, _kind in (
     ("constant", "0.5 ms ahead", {"constant": {"offset_ms": 0.5}}),
     ("ramp", "at a rate of 50 ppm", {"ramp": {"ppm": 50}}),
     ("two-faced", "early for one half of the others, late for the other half", {"two_faced": {"offset_ms": 0.5}}),
-    ("drag", "ahead by as much as still counts", {"drag": {}}),
+    ("drag", "ahead, just within the outlier threshold", {"drag": {}}),
     ("split", "earlier for early members, later for late ones", {"split": {}}),
     ("flapping", "1 ms ahead for 10 s, then right for 10 s", {"flapping": {"offset_ms": 1, "period_s": 20}}),
-    ("creep", "at a rate of 50 ppm, within what still counts", {"creep": {"ppm": 50}}),
+    ("creep", "at a rate of 50 ppm, within the outlier threshold", {"creep": {"ppm": 50}}),
 ):
     _add(
         "faulty members",

@@ -1,6 +1,6 @@
-"""The outcome of a simulated run: the simulator's JSON with types. ``None`` means that there was nothing to measure.
+"""The results of a simulated run, as typed objects. A value is ``None`` if there was nothing to measure.
 
-Values compare the disciplined clocks of members, which their timestamps follow, unless they say otherwise.
+Unless stated otherwise, values refer to the members' disciplined clocks, which their timestamps follow.
 """
 
 from __future__ import annotations
@@ -20,143 +20,147 @@ Condition = Literal["honest", "troubled", "faulty"]
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """The honest members at one instant."""
+    """A measurement of the honest members at one instant."""
 
-    t_s: float  #: true time since the start, seconds
-    alive: int  #: honest members that run
-    synchronised: int  #: honest and troubled members that are synchronised
-    degraded: int  #: honest members in this state
-    undecided: int  #: honest members in this state
+    t_s: float  #: true time since the start of the run, in seconds
+    alive: int  #: number of honest members that are running
+    synchronised: int  #: number of honest and troubled members that are synchronised
+    degraded: int  #: number of honest members that are degraded
+    undecided: int  #: number of honest members that are undecided
     skew_ns: int | None  #: largest offset between two synchronised members
-    p50_ns: int | None  #: median offset of all pairs
-    p99_ns: int | None  #: 99th percentile of all pairs
+    p50_ns: int | None  #: median offset over all pairs of members
+    p99_ns: int | None  #: 99th percentile of the offsets over all pairs
     settled_skew_ns: int | None  #: skew of synchronised members that know the rates of their peers
     all_skew_ns: int | None  #: skew of all honest members, synchronised or not
-    all_sd_ns: float | None  #: standard deviation of their clocks
-    #: Largest difference of timestamps issued at this instant. Members that were synchronised for less than the drift limit do
-    #: not count, because their OS clock may have been ahead, and timestamps never go back.
+    all_sd_ns: float | None  #: standard deviation of the clocks of all honest members
+    #: Largest difference of timestamps issued at this instant. Members that were synchronised for less than the drift limit are
+    #: excluded, because their OS clock may have been ahead, and timestamps never go back.
     timestamp_skew_us: int | None
-    all_timestamp_skew_us: int | None  #: the same for all honest members
+    all_timestamp_skew_us: int | None  #: like ``timestamp_skew_us``, but for all honest members
     timestamp_error_us: int | None  #: largest distance of a timestamp from the flock's time since the last sample
-    timestamps_ahead_us: int  #: how far such a timestamp was ahead of its own member's clock
-    common_rate_ppm: float | None  #: rate of the synchronised members against true time
-    slowest_ppm: float  #: rate of the slowest honest oscillator
-    fastest_ppm: float  #: rate of the fastest one
+    timestamps_ahead_us: int  #: how far a timestamp since the last sample was ahead of its own member's clock
+    common_rate_ppm: float | None  #: rate error of the synchronised members relative to true time
+    slowest_ppm: float  #: rate error of the slowest honest oscillator
+    fastest_ppm: float  #: rate error of the fastest honest oscillator
     offset_ns: int | None  #: median synchronised clock minus true time
-    gap_ns: int | None  #: difference between the medians of both sides of the first partition
-    accusers: int  #: synchronised members that consider a faulty one wrong
-    honest_accused: int  #: honest members that a synchronised one considers wrong
-    settled: int = 0  #: synchronised members that know the rates of their peers
+    gap_ns: int | None  #: difference between the median clocks on the two sides of the first partition
+    accusers: int  #: number of synchronised members that report a faulty member as wrong
+    honest_accused: int  #: number of honest members that a synchronised member reports as wrong
+    settled: int = 0  #: number of synchronised members that know the rates of their peers
     os_error_ns: int | None = None  #: largest distance of an OS clock from true time
     os_spread_ns: int | None = None  #: largest offset between two OS clocks
-    intervals: int = 0  #: members that state an error bound against UTC
-    intervals_missed: int = 0  #: those whose bound does not contain true time
+    intervals: int = 0  #: number of members that report an error bound relative to UTC
+    intervals_missed: int = 0  #: number of those error bounds that do not contain true time
 
 
 @dataclass(frozen=True, slots=True)
 class Summary:
-    """A whole run. Skews, rates and errors are those of its last quarter."""
+    """A summary of a run. Skews, rates and errors are measured over the last quarter of the run."""
 
-    skew_max_ns: int | None
-    skew_median_ns: int | None
-    settled_skew_max_ns: int | None  #: of members that know the rates of their peers
-    p99_max_ns: int | None  #: largest 99th percentile of all pairs
+    skew_max_ns: int | None  #: largest skew
+    skew_median_ns: int | None  #: median skew
+    settled_skew_max_ns: int | None  #: largest skew among members that know the rates of their peers
+    p99_max_ns: int | None  #: largest ``p99_ns`` of any sample
     timestamp_error_max_us: int | None  #: largest distance of a timestamp from the flock's time
     timestamps_ahead_max_us: int  #: how far a timestamp was ahead of its own member's clock
-    common_rate_ppm: float | None
-    slowest_ppm: float | None
-    fastest_ppm: float | None
+    common_rate_ppm: float | None  #: rate error of the synchronised members relative to true time
+    slowest_ppm: float | None  #: rate error of the slowest honest oscillator
+    fastest_ppm: float | None  #: rate error of the fastest honest oscillator
     below_1ms_s: float | None  #: seconds until all honest members were within 1 ms for the first time
-    below_100us_s: float | None
+    below_100us_s: float | None  #: seconds until all honest members were within 100 µs for the first time
     join_max_s: float | None  #: longest time from the start of a member to its first synchronisation
-    never_joined: int  #: honest members that ran for a minute without being synchronised
+    never_joined: int  #: number of honest members that ran for a minute without being synchronised
     timestamp_skew_max_us: int | None = None  #: largest difference of timestamps issued at the same instant
     join_median_s: float | None = None  #: median time from the start of a member to its first synchronisation
-    honest_accused_max: int = 0  #: most honest members that a synchronised one considered wrong at the same instant
+    honest_accused_max: int = 0  #: largest ``honest_accused`` of any sample
 
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """Counts over the whole run; of honest members, unless they say otherwise."""
+    """Counters for the whole run. Unless stated otherwise, they cover only honest members."""
 
     events: int  #: steps of the simulation
-    datagrams: int  #: sent by all members
-    delivered: int
-    unreachable: int  #: sent to members that had ended
-    overflowed: int  #: lost because the receiver was stopped and its buffer full
-    bytes: int  #: in all datagrams
-    largest: int  #: bytes of the largest datagram
+    datagrams: int  #: datagrams sent by all members
+    delivered: int  #: datagrams delivered
+    unreachable: int  #: datagrams sent to members that had exited
+    overflowed: int  #: datagrams lost because the receiver was paused and its buffer was full
+    bytes: int  #: total size of all datagrams
+    largest: int  #: size of the largest datagram, in bytes
     messages: int  #: application messages of all members
     #: how often a clock went back after the first synchronisation, unless an operator moved it: must be 0
     clocks_backward: int
-    clocks_backward_faulty: int  #: the same for faulty members
+    clocks_backward_faulty: int  #: like ``clocks_backward``, but for faulty members
     timestamps: int  #: timestamps issued
-    timestamps_backward: int  #: timestamps that were not above the previous one: must be 0
+    timestamps_backward: int  #: timestamps that were not greater than the previous timestamp: must be 0
     timestamps_beyond_limit: int  #: timestamps ahead of their own member's clock by more than the drift limit
-    timestamps_failed: int  #: errors other than those for drift
-    refused_honest: int  #: messages between synchronised honest members that were refused for drift
-    jumps: int  #: steps of clocks
-    jumps_joined: int  #: steps after the first synchronisation
+    timestamps_failed: int  #: clock errors other than ``DriftError``
+    refused_honest: int  #: messages between synchronised honest members that were rejected by the drift limit
+    jumps: int  #: clock steps
+    jumps_joined: int  #: clock steps after the first synchronisation
     rejected: int  #: datagrams that were not accepted
     replaced: int  #: members replaced by churn
-    rounds: int = 0  #: of all members that run at the end
+    rounds: int = 0  #: protocol rounds of all members that are running at the end
     samples: int = 0  #: completed measurements of a peer's oscillator
-    refused_joining: int = 0  #: like ``refused_honest``, from members that had not yet been synchronised
-    refused_troubled: int = 0  #: the same from troubled members
-    refused_faulty: int = 0  #: the same from faulty members
-    refused_gossip: int = 0  #: timestamps in datagrams that were refused for drift
-    joint_steps: int = 0  #: most steps that a member made together with the whole flock
-    orders_refused: int = 0  #: orders to move the flock that the ordered member refused
+    refused_joining: int = 0  #: like ``refused_honest``, but from members that had not yet been synchronised
+    refused_troubled: int = 0  #: like ``refused_honest``, but from troubled members
+    refused_faulty: int = 0  #: like ``refused_honest``, but from faulty members
+    refused_gossip: int = 0  #: timestamps in datagrams that were rejected by the drift limit
+    joint_steps: int = 0  #: largest number of joint steps that any member made
+    orders_refused: int = 0  #: operator orders to move the flock that the receiving member rejected
 
 
 @dataclass(frozen=True, slots=True)
 class Accusation:
-    """A member that others considered wrong."""
+    """A member whose clock was reported as wrong by other members."""
 
     member: int
     condition: Condition
-    accusers: int  #: honest synchronised members that consider it wrong at the end
-    max_accusers: int  #: the most at any time
-    first_sample: int = 0  #: position in ``series`` of the first sample in which it had accusers
+    accusers: int  #: number of honest, synchronised members that report it as wrong at the end
+    max_accusers: int  #: largest number of accusers at any time
+    first_sample: int = 0  #: index in ``series`` of the first sample in which it had accusers
 
 
 @dataclass(frozen=True, slots=True)
 class MemberOutcome:
-    """A member at the end of a run."""
+    """The state of a member at the end of a run."""
 
     member: int
     condition: Condition
-    state: str  #: as in ``FlockStatus``, or ``"down"`` if its process does not run
+    state: str  #: as in ``FlockStatus``, or ``"down"`` if its process is not running
     offset_ns: int | None  #: its clock minus the flock's median
-    suspects_itself: bool
+    suspects_itself: bool  #: whether it reports its own clock as wrong
     distant_members: tuple[int, ...]  #: members beyond its drift limit
     timestamp_offset_us: int | None  #: its latest timestamp minus true time
-    jumps: int
+    jumps: int  #: number of clock steps
     joined_s: float | None = None  #: seconds from the start of its process to its first synchronisation
-    clock_suspects_itself: bool = False  #: because its clock has refused the timestamps of many others
-    accuses: tuple[int, ...] = ()  #: members that it considers wrong
-    epoch: int = 0  #: of its clock
+    clock_suspects_itself: bool = False  #: whether it suspects itself because it rejected many peers' timestamps
+    accuses: tuple[int, ...] = ()  #: members that it reports as wrong
+    epoch: int = 0  #: epoch of its clock
 
 
 @dataclass(frozen=True, slots=True)
 class Outcome:
-    """The outcome of one run, which a scenario and a seed determine."""
+    """The results of one run. They depend only on the scenario and the seed."""
 
     name: str
-    nodes: int  #: members at the start
+    nodes: int  #: number of members at the start
     seconds: float
     seed: int
     trace: str  #: hash of all packets and steps: equal for identical runs
     summary: Summary
     totals: Totals
     accused: tuple[Accusation, ...]  #: the 64 members with the most accusers
-    #: All members; of a large flock up to 256 that are not honest or not synchronised.
+    #: All members. For a large flock, only up to 256 members that are not honest or not synchronised.
     members: tuple[MemberOutcome, ...]
-    series: tuple[Sample, ...]
+    series: tuple[Sample, ...]  #: the measurements, one every ``sample_every_s`` seconds
 
     @classmethod
     def from_dict(cls, data: Mapping[str, Any]) -> Outcome:
-        """Create an outcome from the JSON of the simulator or of ``as_dict``. Missing and unknown fields raise ``TypeError``."""
+        """Create an outcome from the result of ``as_dict``, or from the simulator's parsed JSON.
+
+        Raises:
+            TypeError: A field is missing or unknown.
+        """
 
         def read(key: str, kind: Any, part: Any) -> Any:
             if isinstance(part, list | tuple):
@@ -175,5 +179,5 @@ class Outcome:
         return cls(**found | {key: read(key, kind, found[key]) for key, kind in kinds.items()})
 
     def as_dict(self) -> dict[str, Any]:
-        """The outcome as dictionaries, lists and numbers."""
+        """Return the outcome as plain data that can be serialised as JSON."""
         return add_keys("Outcome", asdict(self))

@@ -29,20 +29,23 @@ _LATENCY: Final = re.compile(rf"{_NUMBER}/{_NUMBER}/{_NUMBER}/{_NUMBER}:(?P<plac
 
 
 class ScenarioError(FlockError, ValueError):
-    """An invalid scenario or latency file. The message names the field or the line."""
+    """A scenario or a latency file is invalid. The message identifies the field or the line."""
 
 
 def simulate(scenario: Mapping[str, Any], seed: int = 1, progress: Progress | None = None) -> Outcome:
-    """Simulate a flock. The same scenario and seed always give the same outcome.
+    """Simulate a flock. The same scenario and seed always produce the same outcome.
 
     Args:
-        scenario: fields as in ``docs/simulation.md``; only ``nodes`` and ``seconds`` are required.
-        seed: 0 to 2**64 - 1.
-        progress: called with the share that is done. An exception that it raises stops the run.
+        scenario: The fields described in ``docs/simulation.md``. Only ``nodes`` and ``seconds`` are required.
+        seed: The random seed, from 0 to ``2**64 - 1``.
+        progress: A callback that receives the completed fraction, from 0 to 1. If it raises an exception, the run stops.
+
+    Returns:
+        The measurements of the run.
 
     Raises:
-        ScenarioError: the scenario or the seed is invalid.
-        CompiledBackendRequired: the pure-Python backend has no simulator.
+        ScenarioError: The scenario or the seed is invalid.
+        CompiledBackendRequired: The pure-Python backend is in use. It has no simulator.
 
     >>> outcome = simulate({"nodes": 4, "seconds": 30}, seed=7)
     >>> outcome.totals.timestamps_backward
@@ -80,11 +83,11 @@ def simulate(scenario: Mapping[str, Any], seed: int = 1, progress: Progress | No
 
 
 def read_scenario(path: Path) -> dict[str, Any]:
-    """Read a scenario from a JSON file. The simulator checks its fields.
+    """Read a scenario from a JSON file. Its fields are validated later, by ``simulate``.
 
     Raises:
-        ScenarioError: not a file with a JSON object.
-        OSError: the file cannot be read.
+        ScenarioError: The file does not contain a JSON object, or is larger than 64 MiB.
+        OSError: The file cannot be read.
     """
     mode = path.stat().st_mode
     if not stat.S_ISREG(mode) and not stat.S_ISFIFO(mode):
@@ -103,18 +106,20 @@ def read_scenario(path: Path) -> dict[str, Any]:
 
 
 def read_latencies(folder: Path) -> dict[str, Any]:
-    """Read measured round trips between places, for the ``network.delay`` of a scenario.
+    """Read measured round-trip times between locations, and return a value for the ``network.delay`` field of a scenario.
 
-    The folder has a file ``PLACE.dat`` for each place, with a line for each link as ``ping`` summarises it:
-    ``24.334/25.006/28.213/0.499:us-west2`` (minimum, mean, maximum and deviation in milliseconds, and the other place).
+    Args:
+        folder: A directory with one file ``PLACE.dat`` per location. Each file has one line per destination, such as
+            ``24.334/25.006/28.213/0.499:us-west2``. The numbers are the summary of ``ping``: minimum, mean, maximum and
+            deviation, in milliseconds.
 
     Raises:
-        ScenarioError: a file, a line or a link is missing or invalid.
-        OSError: a file cannot be read.
+        ScenarioError: A file, a line or a destination is missing or invalid.
+        OSError: A file cannot be read.
     """
     files = sorted(folder.glob("*.dat"))
     if not files:
-        raise ScenarioError(f"{folder}: not a folder with files *.dat")
+        raise ScenarioError(f"{folder}: not a directory that contains *.dat files")
     places = [file.stem for file in files]
     links = []
     for file in files:

@@ -22,7 +22,12 @@ _DIGITS: Final = {"µs": 1, "ms": 2, "s": 1, "x": 2, "ppm": 1}
 
 @dataclass(frozen=True, slots=True)
 class Run:
-    """The outcome of a scenario, and of its baseline with the same seed."""
+    """One run of a scenario.
+
+    Attributes:
+        outcome: The outcome of the scenario.
+        baseline: The outcome of its baseline scenario with the same seed, or ``None`` if it has no baseline.
+    """
 
     outcome: Outcome
     baseline: Outcome | None = None
@@ -34,17 +39,17 @@ Measure = Callable[[Run], float | None]
 
 @dataclass(frozen=True, slots=True)
 class Limit:
-    """A number of a run and its limit. A number without a limit is only reported.
+    """A metric of a run, and the limit that it must meet. Without ``maximum`` or ``expected``, the metric is only reported.
 
     Attributes:
-        name: what is measured.
-        unit: its unit.
-        measure: calculates the number.
-        maximum: the largest allowed value.
-        by: whether the worst seed or the median of all seeds counts. Comparisons with a baseline use the median, because a
-            single pair of runs differs by chance.
-        expected: a value that the interval of the median must contain, instead of a maximum.
-        tolerance: how far outside it may lie.
+        name: The name of the metric.
+        unit: The unit of the metric.
+        measure: Computes the metric from a ``Run``. A result of ``None`` fails the limit.
+        maximum: The largest allowed value.
+        by: Whether ``maximum`` applies to the worst seed or to the median over all seeds. Use the median if a comparison
+            with a baseline is too noisy for a single pair of runs.
+        expected: An alternative to ``maximum``: a value that the confidence interval of the median must contain.
+        tolerance: How far ``expected`` may lie outside that interval.
     """
 
     name: str
@@ -57,7 +62,7 @@ class Limit:
 
     @property
     def text(self) -> str:
-        """The limit as text; empty without one."""
+        """The limit as text, such as ``"≤ 75 µs"``. Empty if the metric is only reported."""
         if self.expected is not None:
             return f"= {self.expected:.4f}"
         if self.maximum is None:
@@ -66,7 +71,7 @@ class Limit:
         return f"≤ {self.maximum:g}{unit}" + (" (median)" if self.by == "median" else "")
 
     def format(self, value: float | None) -> str:
-        """A value with its unit."""
+        """Format a value of this metric with its unit."""
         if value is None:
             return "-"
         is_share = self.unit == "" and abs(value) < 1 and value != int(value)
@@ -76,14 +81,19 @@ class Limit:
 
 @dataclass(frozen=True, slots=True)
 class Verdict:
-    """A limit and the values of all seeds."""
+    """The result of checking one limit over one or more seeds.
+
+    Attributes:
+        limit: The limit that was checked.
+        values: The value of the metric for each seed, or ``None`` where it could not be measured.
+    """
 
     limit: Limit
     values: tuple[float | None, ...]
 
     @property
     def known(self) -> list[float]:
-        """The values; empty if one of them is missing."""
+        """The values of all seeds, or an empty list if any value is missing."""
         return [] if None in self.values else [value for value in self.values if value is not None]
 
     @property
@@ -98,12 +108,12 @@ class Verdict:
 
     @property
     def interval(self) -> tuple[float, float] | None:
-        """The range that contains the true median with a confidence of 99 %, if there are enough seeds."""
+        """The 99 % confidence interval of the median. With fewer than eight seeds, it is the range of the values."""
         return median_interval(self.known) if self.known else None
 
     @property
     def passed(self) -> bool | None:
-        """Whether the limit is met; ``None`` without a limit, or with too few seeds for a median."""
+        """Whether the limit is met. ``None`` if the metric is only reported, or if there are too few seeds for a median."""
         if self.too_few and self.known:
             return None
         if self.limit.expected is not None:
@@ -116,24 +126,24 @@ class Verdict:
 
     @property
     def too_few(self) -> bool:
-        """Whether a median counts, and there are too few seeds for one."""
+        """Whether the limit applies to the median and there are fewer than the eight seeds that this requires."""
         is_median = self.limit.by == "median" or self.limit.expected is not None
         return is_median and len(self.values) < MIN_SEEDS_FOR_MEDIAN
 
 
 @dataclass(frozen=True, slots=True)
 class Scenario:
-    """A scenario with limits for its results.
+    """A simulation scenario, together with the limits that its results must meet.
 
     Attributes:
-        name: its name in the catalogue.
-        description: what it simulates.
-        data: the input of ``simulate``.
-        limits: what its results must meet.
-        baseline: a scenario to compare with, for limits that are ratios.
-        needs_latencies: it needs the delays of ``read_latencies``.
-        is_large: a seed takes minutes.
-        group: its section in the catalogue.
+        name: The name in the catalogue.
+        description: What the scenario simulates.
+        data: The input for ``simulate``.
+        limits: The limits that the results must meet.
+        baseline: The input of a second run, for limits that compare two runs.
+        needs_latencies: Whether the scenario requires measured delays from ``read_latencies``.
+        is_large: Whether a single run takes minutes.
+        group: The section of the catalogue that lists the scenario.
     """
 
     name: str
@@ -148,9 +158,13 @@ class Scenario:
     def with_changes(
         self, nodes: int | None = None, seconds: float | None = None, delay: Mapping[str, Any] | None = None
     ) -> Scenario:
-        """The same scenario with another size, duration or delay."""
+        """Return a copy with a different number of members, duration in seconds or ``network.delay``.
+
+        Raises:
+            ScenarioError: The scenario requires measured delays, and ``delay`` is missing.
+        """
         if self.needs_latencies and delay is None:
-            raise ScenarioError(f"{self.name}: needs measured round trips: give their folder with --latencies")
+            raise ScenarioError(f"{self.name}: needs measured round trips: pass their directory with --latencies")
 
         def changed(data: Mapping[str, Any]) -> Mapping[str, Any]:
             data = dict(data)
@@ -168,7 +182,7 @@ class Scenario:
         return replace(self, data=changed(self.data), baseline=baseline, needs_latencies=False)
 
     def run(self, seed: int = 1, progress: Progress | None = None) -> Run:
-        """Simulate the scenario and its baseline with the same seed."""
+        """Simulate the scenario, and its baseline if it has one, with the same seed. The arguments are as for ``simulate``."""
         if self.baseline is None:
             return Run(simulate(self.data, seed, progress))
 
@@ -178,7 +192,11 @@ class Scenario:
         return Run(simulate(self.data, seed, half(0.0)), simulate(self.baseline, seed, half(0.5)))
 
     def judge(self, runs: Sequence[Run]) -> list[Verdict]:
-        """Compare the runs of one or more seeds with all limits."""
+        """Check the runs of one or more seeds against the limits, and return one verdict per limit.
+
+        Raises:
+            ValueError: ``runs`` is empty.
+        """
         if not runs:
             raise ValueError("there must be at least one run")
         return [Verdict(limit, tuple(limit.measure(run) for run in runs)) for limit in self.limits]

@@ -22,12 +22,12 @@ from flocktime.replay.formats.text import files_of, name_of
 from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
-Judge recorded traces: how many effects do their wall clocks sort before their causes, and how many do timestamps of
-flocktime? Reads traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks (ShiViz, GoVector); the format is
-recognised by content. The causal order comes from the span parents or vector clocks. Files that hold parts of one
-recording are judged together. Damaged parts of traces are left out with a note. Exit code: 2 if a file cannot be used at
-all (the others are judged nevertheless), else 1 if a timestamp contradicts causality, else 3 if no clocks could be compared
-in a recording, else 0."""
+Find a wrong clock in recorded traces. Reports which process has clock skew, and how many effects sort before their causes,
+both by wall clock and by flocktime timestamp. Reads traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks
+(ShiViz, GoVector), and detects the format from the content. Files from the same recording are analysed together. Damaged
+parts are skipped and reported. Exit codes, in order of precedence: 2 if a file cannot be read or written (the other files
+are still analysed), 1 if a flocktime timestamp contradicts causality, 3 if no clocks could be compared in a recording,
+otherwise 0, even if a clock is wrong."""
 
 #: Traces of a shop, in which one clock is wrong.
 SAMPLE: Final = Path(__file__).with_name("sample.json")
@@ -35,16 +35,16 @@ MAX_FILES: Final = 65_535  # two bytes of a node id distinguish the files
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    what = "traces as JSON, a log with vector clocks, or a folder that is one recording; -: standard input"
+    what = "a JSON trace file, a log with vector clocks, a directory with one recording, or - for standard input"
     parser.add_argument("files", nargs="*", action=Files, type=input_file, metavar="FILE", help=what)
-    parser.add_argument("--sample", action="store_true", help="judge traces of a shop that come with flocktime")
-    parser.add_argument("--output", type=Path, metavar="FILE", help="write the events in causal order, as JSON Lines")
+    parser.add_argument("--sample", action="store_true", help="analyse the sample traces included with flocktime")
+    parser.add_argument("--output", type=Path, metavar="FILE", help="write the events in causal order as JSON Lines")
     parser.add_argument("--json", action="store_true", help="print the results as JSON")
     parser.add_argument(
         "--pattern",
         type=_pattern,
         metavar="REGEX",
-        help="the layout of a log with vector clocks, if it is not recognised: a regular expression with the groups "
+        help="for a vector-clock log whose layout is not detected: a regular expression with the named groups "
         "host, clock, event and optionally date",
     )
     add_limits(parser)
@@ -89,9 +89,9 @@ def run(options: argparse.Namespace) -> int:
 
 def _check_files(options: argparse.Namespace) -> None:
     if not options.files:
-        raise CommandError("name a FILE, or try --sample")
+        raise CommandError("no input: pass a FILE, or try --sample")
     if (count := len(files_of(options.files))) > MAX_FILES:
-        raise CommandError(f"at most {MAX_FILES} files at once, got {count}")
+        raise CommandError(f"at most {MAX_FILES} files can be read, got {count}: split them into several runs")
     if options.output is None:
         return
     for path in map(Path, files_of(options.files)):

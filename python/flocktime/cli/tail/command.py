@@ -14,11 +14,11 @@ from flocktime.replay import slow_calls
 from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
-Show what slow calls cost: for each caller and service how long a call takes, how many run at once, the slowest of these,
-and how much less the caller would wait if no call took longer than the median. The last line names the service whose slow
-calls cost most for requests from outside, such as those of users. Reads traces as JSON (Zipkin v2, OTLP, Jaeger); all
-files are evaluated together, and damaged parts are left out with a note. Exit code: 2 if a file cannot be used at all (the
-others are evaluated nevertheless), else 3 if no calls were found, else 0."""
+Measure tail latency in traces. For each caller and service, shows the latency percentiles, the fan-out, and the time that
+the caller would save if no call took longer than the median. The last line reports the service whose slow calls delay
+external requests most. Reads traces as JSON (OTLP, Jaeger, Zipkin v2), and analyses all files together. Damaged parts are
+skipped and reported. Exit codes, in order of precedence: 2 if a file cannot be read (the other files are still analysed),
+3 if no calls were found, otherwise 0."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -28,7 +28,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action=Files,
         type=input_file,
         metavar="FILE",
-        help="traces as JSON, or a folder of them; -: standard input",
+        help="a JSON trace file, a directory of trace files, or - for standard input",
     )
     parser.add_argument("--json", action="store_true", help="print the results as JSON")
     add_limits(parser)

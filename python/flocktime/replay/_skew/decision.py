@@ -79,7 +79,7 @@ def _solve_few_calls(evidence: Evidence, reference: str | None) -> Offsets:
             offsets.doubtful[process] = moves.pop(process)
             amount = milliseconds(round(abs(segments[0].by_ns) / 1000))
             offsets.notes.append(
-                f"{process} may be wrong by {amount}, or a server may have worked late: its times stay"
+                f"{process} may be wrong by {amount}, or a server may have worked late: its times were not changed"
             )
     return offsets
 

@@ -179,7 +179,7 @@ class _Group:
             largest_us = round(max(abs(segment.by_ns) for segment in wrong[clock]) / 1000)
             amount = f" by {milliseconds(largest_us)}" if largest_us else ""
             self._notes.append(
-                f"{clock} or a partner may be wrong{amount}, but the calls do not decide: its times stay"
+                f"{clock} or a partner may be wrong{amount}, but the calls do not decide: its times were not changed"
             )
             self.doubtful[clock] = placed.pop(clock)
             if len(clocks.partners[clock]) > 1:  # else all that is known of it comes from its partner
@@ -218,4 +218,4 @@ def _notes(doubtful: Placed, others: str) -> Iterator[str]:
         amount = (
             f"{' to '.join(words)} {'ahead' if amounts[0] > 0 else 'behind'}" if amounts[-1] else "wrong at some times"
         )
-        yield f"{_names(doubtful)} may be {amount}, or {others} wrong: all times stay"
+        yield f"{_names(doubtful)} may be {amount}, or {others} may be wrong: their times were not changed"

@@ -149,4 +149,4 @@ def _drop(offsets: Offsets, process: str, reason: str) -> None:
     offsets.doubtful |= dict.fromkeys(offsets.moves.keys() - kept.keys(), segments)
     offsets.moves = kept
     amount = milliseconds(round(max(abs(segment.by_ns) for segment in segments) / 1000))
-    offsets.notes.append(f"moving {process} by {amount} {reason}: its times stay")
+    offsets.notes.append(f"moving {process} by {amount} {reason}: its times were not changed")

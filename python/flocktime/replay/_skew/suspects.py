@@ -49,18 +49,18 @@ class Differences:
 
 @dataclass(frozen=True, slots=True)
 class Suspect:
-    """A process whose wall clock is probably ahead of the others, or behind them.
+    """A process whose wall clock is probably ahead of or behind the other clocks.
 
     Attributes:
-        process: its name.
-        ahead: whether its clock is ahead; otherwise it is behind.
-        explained: number of inversions between processes that a wrong clock of this process explains.
-        partner: the process from whose clock it differs most.
-        at_least_us: lower bound of that difference, in microseconds.
-        at_most_us: upper bound; ``None`` if no edge runs in the other direction.
-        only_responses: all evidence comes from responses. Some servers end their span after the answer was sent, which
-            looks the same.
-        node: the node of Kubernetes whose clock it reads; empty if that is not known.
+        process: The name of the process.
+        ahead: ``True`` if its clock is ahead, ``False`` if it is behind.
+        explained: The number of inversions between processes that this wrong clock explains.
+        partner: The process whose clock differs most from the suspect's clock.
+        at_least_us: The lower bound of the offset from ``partner``, in microseconds.
+        at_most_us: The upper bound, or ``None`` if messages were recorded in only one direction.
+        only_responses: Whether all evidence comes from responses. Such evidence is weaker, because a server that ends its
+            span after sending the response produces the same inversions.
+        node: The Kubernetes node on which the process runs. Empty if unknown.
     """
 
     process: str
@@ -73,12 +73,12 @@ class Suspect:
     node: str = ""
 
     def amount(self) -> str:
-        """By how much it is wrong, in words."""
+        """Return the offset as text, such as ``"by 60.000 to 65.000 ms"``."""
         by = f"by at least {milliseconds(self.at_least_us)}"
         if self.at_most_us is not None and self.at_most_us >= self.at_least_us:
             least, most = milliseconds(self.at_least_us), milliseconds(self.at_most_us)
             unit = " " + most.split()[1]
-            by = f"by {least.removesuffix(unit)} to {most}"
+            by = f"by {most}" if least == most else f"by {least.removesuffix(unit)} to {most}"
         elif self.at_most_us is not None:
             by += " at one time (the offset changes within the log)"
         if _may_be_time_zone(self):
@@ -90,20 +90,20 @@ class Suspect:
 
 @dataclass(slots=True)
 class Diagnosis:
-    """What the wall times of a log say about its clocks. ``str()`` returns it as a sentence.
+    """What the wall-clock times of a recording reveal about its clocks. ``str()`` returns a one-sentence summary.
 
     Attributes:
-        has_times: whether the log has wall times.
-        compared: number of edges between two processes whose clocks could be compared.
-        not_compared: the processes whose clocks could not be compared with that of any other, so nothing is known of them.
-        between: number of inversions between two processes that are larger than the resolution of the log.
-        below_resolution: number of the other inversions between two processes, which say nothing.
-        within: number of inversions within one process, which no offset between clocks explains.
-        pairs: number of pairs of processes with inversions.
-        suspects: the processes with wrong clocks; none if none is evident.
-        largest: the process with the largest difference, suspect or not.
-        is_either: only one of the two suspects is wrong, and the log does not tell which.
-        is_late: all clocks can be right: spans that were recorded late explain the inversions.
+        has_times: Whether the recording contains wall-clock times.
+        compared: The number of edges between processes that have a time at both ends. If it is 0, nothing is known.
+        not_compared: The processes whose clocks could not be compared with any other clock.
+        between: The number of inversions between processes that exceed the clock resolution.
+        below_resolution: The number of smaller inversions between processes. They are not evidence of clock skew.
+        within: The number of inversions within a single process. No clock offset explains them.
+        pairs: The number of pairs of processes with inversions.
+        suspects: The processes that probably have a wrong clock. Empty if no wrong clock is evident.
+        largest: The process with the largest apparent offset, even if it is not in ``suspects``.
+        is_either: Whether only one of the two suspects is wrong, and the recording does not show which.
+        is_late: Whether spans that were recorded late explain the inversions, so that all clocks may be correct.
     """
 
     has_times: bool

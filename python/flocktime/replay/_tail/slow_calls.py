@@ -22,17 +22,21 @@ ENOUGH: Final = 100
 
 
 class CallCost(NamedTuple):
-    """The calls from one service to another. Times are in microseconds.
+    """Latency statistics for the calls from one service to another. Times are in microseconds.
 
     Attributes:
-        caller, service: their names.
-        calls: the number of calls.
-        p50_us, p99_us, p999_us: quantiles of their durations; ``None`` if there are too few calls.
-        at_once: how many run at the same time, on average.
-        slowest_us: the slowest of those, on average.
-        expected_slowest_us: what that would be if they were independent.
-        cost_us: how much less a request of the caller would wait if no call took longer than ``p50_us``.
-        remark: ``"hidden"`` if the caller waits for another service meanwhile, ``"slow together"``, or empty.
+        caller: The name of the calling service.
+        service: The name of the called service.
+        calls: The number of calls.
+        p50_us: The median latency.
+        p99_us: The 99th percentile, or ``None`` with fewer than 100 calls.
+        p999_us: The 99.9th percentile, or ``None`` with fewer than 1,000 calls.
+        at_once: The fan-out: the mean number of concurrent calls.
+        slowest_us: The mean latency of the slowest call in each group of concurrent calls.
+        expected_slowest_us: What ``slowest_us`` would be if the latencies were independent of each other.
+        cost_us: The time that the caller would save per request if no call took longer than ``p50_us``.
+        remark: ``"hidden"`` if the caller is waiting for another service anyway, ``"slow together"`` if concurrent calls
+            tend to be slow at the same time, and otherwise empty.
     """
 
     caller: str
@@ -49,7 +53,13 @@ class CallCost(NamedTuple):
 
 
 class ServiceCost(NamedTuple):
-    """What the slow calls to a service cost each request from outside: in microseconds, and as a part of its wait for calls."""
+    """The time that slow calls to one service add to external requests, such as requests from users.
+
+    Attributes:
+        service: The name of the service.
+        cost_us: The mean time added per external request, in microseconds.
+        part: That time as a fraction of the time that external requests spend waiting for calls.
+    """
 
     service: str
     cost_us: float
@@ -61,10 +71,10 @@ class SlowCalls:
     """The result of ``slow_calls``.
 
     Attributes:
-        calls: the callers that wait longest come first, each with the services that cost it most.
-        costs_most: ``None`` if no slow call costs anything.
-        notes: remarks on parts that were ignored.
-        errors: the reasons why files could not be read. The others were evaluated.
+        calls: One row per caller and service. The callers that wait longest come first, each with its rows sorted by cost.
+        costs_most: The service whose slow calls delay external requests most, or ``None`` if they are not delayed.
+        notes: Messages about parts of the input that were ignored.
+        errors: One error for each file that could not be read. The other files were still analysed.
     """
 
     calls: list[CallCost]
@@ -74,15 +84,18 @@ class SlowCalls:
 
 
 def slow_calls(paths: Sequence[FilePath], *, limits: Limits | None = None, on_read: OnRead | None = None) -> SlowCalls:
-    """Find the service that its callers wait for. A file that cannot be read raises no error, but is named in the result.
+    """Measure tail latency in traces, and find the service whose slow calls cost the most time, like ``flocktime tail``.
 
     Args:
-        paths: files or folders with traces.
-        limits: the largest files that are read; ``None``: OTLP lines of any size, others as ``read_log`` reads them.
-        on_read: called with the number of bytes of each piece that was read.
+        paths: A list of trace files or directories.
+        limits: Size limits. With ``None``, OTLP JSON Lines may have any size, and other formats have the default ``Limits``.
+        on_read: A progress callback. It receives the size in bytes of each chunk that was read.
+
+    Returns:
+        The statistics. An unreadable file does not raise an exception, but is listed in ``errors``.
 
     Raises:
-        TypeError: ``paths`` is a single path.
+        TypeError: ``paths`` is a single path instead of a list.
 
     >>> slow_calls(["missing.json"]).errors[0].reason
     'No such file or directory'

@@ -29,18 +29,21 @@ _DAY_US: Final = 86_400_000_000
 
 
 def read_log(source: Source, *others: Source, pattern: str | None = None, limits: Limits | None = None) -> Recording:
-    """Read one recording: spans as JSON (OTLP, Jaeger, Zipkin), or a log with vector clocks.
+    """Read one recording: traces as JSON (OTLP, Jaeger, Zipkin), or a log with vector clocks.
 
     Args:
-        source: the path of a file or of a folder, or the lines of a log, such as a list or an open text file.
-        others: the other files of the recording, if every process has one of its own: ``read_log(*paths)``.
-        pattern: a regular expression with the groups ``host``, ``clock``, ``event`` and optionally ``date``. It
-            describes a log with vector clocks whose layout is not recognised.
-        limits: the largest log that is read; by default 64 MiB for each file and 200,000 events.
+        source: The path of a file or directory, or the lines of a log, such as a list or an open text file.
+        *others: Further parts of the same recording, such as one file per process: ``read_log(*paths)``.
+        pattern: For a vector-clock log whose layout is not detected, a regular expression with the named groups ``host``,
+            ``clock``, ``event`` and optionally ``date``.
+        limits: Size limits. The defaults are 64 MiB per file and 200,000 events.
+
+    Returns:
+        The events and the causal edges between them.
 
     Raises:
-        LogError: the log cannot be read, is malformed, or exceeds a limit.
-        ValueError: the pattern is invalid.
+        LogError: The input cannot be read, is malformed, or exceeds a limit.
+        ValueError: The pattern is invalid.
 
     >>> recording = read_log(['a {"a":1}', "sends", 'b {"b":1, "a":1}', "receives"])
     >>> [event.label for event in recording.events]
@@ -60,14 +63,19 @@ def read_logs(
     limits: Limits | None = None,
     on_read: OnRead | None = None,
 ) -> list[tuple[list[str], Recording | LogError]]:
-    """Read several files or folders, of one recording or of many.
+    """Read several files or directories, and group them into recordings.
 
-    Files belong together if they are in one of the folders, if they have spans of the same trace, if each has a single trace of
-    the same system and day, or if one lacks events that the clocks of another name.
-    ``on_read`` is called with the number of bytes of each piece that was read, to show progress.
+    Files form one recording if they are in the same directory of ``paths``, if they contain spans of the same trace, if each
+    contains a single trace of the same system and day, or if the vector clocks in one file refer to events in another.
+
+    Args:
+        paths: The files and directories to read.
+        pattern: The layout of a vector-clock log, as for ``read_log``.
+        limits: Size limits, as for ``read_log``.
+        on_read: A progress callback. It receives the size in bytes of each chunk that was read.
 
     Returns:
-        The files of each recording, with the recording or the reason why it cannot be read.
+        One pair per recording: its file names, and either the ``Recording`` or the ``LogError`` that prevented reading it.
     """
     limits = limits or Limits()
     files: list[File] = []
@@ -156,7 +164,7 @@ def _recording(files: Sequence[File], limits: Limits) -> Recording:
     entries = [[each for each in contents.found if isinstance(each, Entry)] for contents in files]
     reports = [each for contents in files for each in contents.found if isinstance(each, Span)]
     if reports and any(entries):
-        raise LogError("logs with vector clocks and traces cannot be one recording")
+        raise LogError("logs with vector clocks and traces cannot be one recording: analyse them separately")
     notes = [note for contents in files for note in contents.notes]
     try:
         recording = spans.record(log_format, reports) if reports else _vector_clocks.record(log_format, entries)

@@ -8,16 +8,16 @@ from typing import Any, Final
 __all__ = ["LOG_LINE", "OTHER_SPANS", "SPAN_ID", "UNKNOWN", "advice", "is_log_line"]
 
 _READABLE: Final = (
-    "only traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks such as 'host {\"host\": 1}' say what "
-    "happened before what"
+    "only traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks such as 'host {\"host\": 1}' record "
+    "which event caused which"
 )
 UNKNOWN: Final = (
-    f"unknown format: {_READABLE}. Describe another layout of vector clocks with a pattern (replay --pattern)"
+    f"unknown format: {_READABLE}. For a vector-clock log with another layout, pass a pattern (replay --pattern)"
 )
 LOG_LINE: Final = f"an ordinary log, not a trace: {_READABLE}"
 _MERGE: Final = (
     "the file is a log with timestamps of flocktime, so it needs no replay: 'flocktime merge FILE...' prints such logs in causal "
-    "order. A service whose clock is behind shows by how much in clock.ahead_by"
+    "order. To see how far a service's clock is behind, read its clock.ahead_by"
 )
 _COLLECTOR: Final = "let the OpenTelemetry collector write it with its file exporter, as JSON and without compression"
 OTHER_SPANS: Final = f"traces of another format than OTLP, Jaeger and Zipkin v2: {_COLLECTOR}"
