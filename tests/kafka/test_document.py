@@ -1,4 +1,4 @@
-"""The two programs of ``docs/streams.md`` for Kafka, as they are printed."""
+"""The programs of ``docs/kafka.md``, as they are printed."""
 
 from __future__ import annotations
 
@@ -35,7 +35,7 @@ def processes() -> Iterator[list[subprocess.Popen[bytes]]]:
 
 @pytest.mark.parametrize(
     ("text", "table", "value"),
-    [("UPDATE positions", "sums", "bar"), ("kafka import results", "minutes", "round(bar * 4)")],
+    [("UPDATE positions", "sums", "bar"), ("INSERT INTO minutes", "minutes", "round(bar * 4)")],
     ids=["loop", "results"],
 )
 def test_the_programs(
@@ -56,7 +56,7 @@ def test_the_programs(
     changes = [("localhost:9092", broker.address), ("dbname=plant", database), ('"readings"', f'"{topic}"')]
     program.write_text(
         source(
-            "streams.md",
+            "kafka.md",
             text,
             *changes,
             (
@@ -111,3 +111,24 @@ def test_the_programs(
     if processes[0].poll() is not None:
         start()
     until(is_right)
+
+
+def test_the_first_example(broker: Broker, tmp_path: Path, processes: list[subprocess.Popen[bytes]]) -> None:
+    """With default topic settings, the counts appear as early results, and later messages make them final."""
+    changes = [("localhost:9092", broker.address), ('"readings"', '"readings-counts"')]
+    send = [sys.executable, "-P", "-c", source("kafka.md", "producer.produce", *changes)]
+    count = [sys.executable, "-P", "-c", source("kafka.md", '"group.id": "counts"', *changes)]
+    output = tmp_path / "output"
+
+    def has_counted(kind: str) -> bool:
+        """The three messages may fall into two windows, and a window may be printed again."""
+        lines = [line.split() for line in output.read_text().splitlines() if line.endswith(kind)]
+        return sum({(start, pump): int(n) for start, pump, n, _ in lines}.values()) == 3
+
+    broker.create("readings-counts", 3)
+    subprocess.run(send, env=environment(), check=True)
+    with output.open("w") as file:
+        processes.append(subprocess.Popen(count, env=environment(), stdout=file))
+    until(lambda: has_counted("early"), output.read_text)
+    subprocess.run(send, env=environment(), check=True)
+    until(lambda: has_counted("on-time"), output.read_text)

@@ -51,7 +51,7 @@ def test_asides_are_logged_by_default(caplog: pytest.LogCaptureFixture) -> None:
     with caplog.at_level(logging.WARNING, "flocktime.stream"):
         list(COUNTS.run([{"at": 1, "received": 1}] * 101 + records(1)))
     assert [record.getMessage()[:28] for record in caplog.records] == [
-        f"bad record, number {number} of them"[:28] for number in (1, 10, 100)
+        f"bad record ({number} so far): position"[:28] for number in (1, 10, 100)
     ]
 
 
@@ -61,7 +61,7 @@ def test_a_log_line_has_no_record(caplog: pytest.LogCaptureFixture) -> None:
     late = {"at": 1, "received": 100, "key": "a"}
     list(COUNTS.run([*records(12), photo, *records(99), late, {"at": "x\n" * 1000, "received": 101, "key": "a"}]))
     future, late, bad = caplog.messages
-    assert future.startswith("future record, number 1 of them: position 1, time 8988 s after its arrival. Pass aside=")
+    assert future.startswith("future record (1 so far): position 1, time 8988 s after its arrival. Pass aside=")
     assert "time 99 s before its arrival, missing in the window from 0 to 10. Pass" in late
     assert len(bad) < 500
     assert bad.isprintable()
@@ -73,7 +73,7 @@ def test_unsorted_arrivals_are_logged_once(caplog: pytest.LogCaptureFixture) -> 
     assert not caplog.messages
     list(COUNTS.run(records(1, 300, 2, 3), aside=print))
     (message,) = caplog.messages
-    assert message.startswith("arrivals are not sorted: one is 298.0 s before the log clock")
+    assert message.startswith("arrivals are not sorted: an arrival is 298.0 s before the log clock")
 
 
 @pytest.mark.parametrize(

@@ -1,4 +1,4 @@
-"""Aggregates events per key and time window. A producer with a wrong clock cannot break the results of others."""
+"""Windowed aggregation per key and event time. A producer with a wrong clock cannot make other producers' records late."""
 
 from flocktime.stream.folds import Fold, apply, collect, count, first, last, max, mean, min, sum
 from flocktime.stream.outcomes import Aside, Pane, Report

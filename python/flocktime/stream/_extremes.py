@@ -81,7 +81,7 @@ def warn_skipped(kind: str) -> None:
     """Log once for each type that its values were skipped. Their records are already counted, so ``aside`` cannot get them."""
     logging.getLogger("flocktime.stream").warning(
         "a column has numbers and values of type %s in one window, so sum, mean, min and max skip the latter: "
-        "convert all values to one type, with a function as the column",
+        "convert all values to one type, by passing a function as the column",
         kind,
     )
 
@@ -90,8 +90,8 @@ def warn_skipped(kind: str) -> None:
 def warn_compared_as_text() -> None:
     """Log once that numbers were compared as text. That is right for codes, and wrong for a CSV column with a faulty cell."""
     logging.getLogger("flocktime.stream").warning(
-        "a column has text that shows numbers and other text in one window, so min and max compare all of it as text. "
-        "If the column should contain numbers, convert it with a function as the column, which puts other text aside"
+        "a column has both numeric and non-numeric strings in one window, so min and max compare all of it as text. "
+        "If the column should contain numbers, pass a function that converts it, so that other strings go to aside"
     )
 
 

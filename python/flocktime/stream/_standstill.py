@@ -50,8 +50,8 @@ class Standstill:
         stands_still = max(leads_s, default=now_s - self._since_s) >= LIMIT_S
         if stands_still and not self._is_reported:
             _log.warning(
-                "the timestamps of the event buffer stand still at %s, and no window closes: the time of its host was "
-                "probably set back. They go on when it has caught up",
+                "the timestamps of the event buffer stand still at %s, so no window closes: its host's clock was "
+                "probably set back. Windows will close again when that clock catches up",
                 self._scale.show(time),
             )
         self._is_reported = stands_still

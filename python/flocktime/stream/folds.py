@@ -1,7 +1,7 @@
-"""Folds: the aggregates of a window.
+"""Aggregate functions (folds).
 
-No fold changes a state in place. So a fold that raises leaves all states as they were, and windows can share the states of their
-parts.
+A fold never modifies a state in place. An exception in a fold therefore leaves all states unchanged, and overlapping windows can
+share partial states.
 """
 
 from __future__ import annotations
@@ -40,7 +40,7 @@ Merge = Callable[[Any, Any], Any]
 
 
 class Fold(Protocol):
-    """An aggregate of your own. Its methods return new states and never change one that they are given.
+    """The protocol for a custom aggregate function. Its methods must return new states and never modify their arguments.
 
     >>> class Distinct:
     ...     def create(self):                   # the state without records
@@ -294,53 +294,53 @@ class _Collect(ColumnFold):
 
 
 def count() -> ColumnFold:
-    """The number of records."""
+    """Count the records in a window."""
     return _Count(None)
 
 
 def sum(column: Column) -> ColumnFold:
-    """The sum of a column of numbers or arrays; ``None`` if it has no values. They are added in the order of the log."""
+    """Sum a column of numbers or arrays, in order of arrival. The result is ``None`` if all values are missing."""
     return _Sum(column)
 
 
 def mean(column: Column) -> ColumnFold:
-    """The mean of a column of numbers or arrays; ``None`` if it has no values."""
+    """Average a column of numbers or arrays. The result is ``None`` if all values are missing."""
     return _Mean(column)
 
 
 def min(column: Column) -> ColumnFold:
-    """The least value of a column; ``None`` if it has no values.
+    """Find the smallest value of a column. The result is ``None`` if all values are missing.
 
-    If all text in a window shows numbers, as in a CSV file, the result is a number. Other text is compared as text.
+    If all strings in a window are numeric, as in a CSV file, the result is a number. Otherwise strings are compared as text.
     """
     return _Min(column)
 
 
 def max(column: Column) -> ColumnFold:
-    """The greatest value of a column; ``None`` if it has no values. Text is compared as by ``min``."""
+    """Find the largest value of a column. The result is ``None`` if all values are missing. Strings are treated as in ``min``."""
     return _Max(column)
 
 
 def first(column: Column) -> ColumnFold:
-    """The value of the record with the least time."""
+    """Take the value of the record with the earliest event time."""
     return _First(column)
 
 
 def last(column: Column) -> ColumnFold:
-    """The value of the record with the greatest time."""
+    """Take the value of the record with the latest event time."""
     return _Last(column)
 
 
 def collect(column: Column) -> ColumnFold:
-    """All values in the order of their times. They stay in memory as long as their window."""
+    """Collect all values in a list, sorted by event time. The values stay in memory until the window expires."""
     return _Collect(column)
 
 
 def apply(function: Callable[[list[Any]], Any], column: Column) -> ColumnFold:
-    """Call a function with the list of all values, in the order of their times. They stay in memory as long as their window.
+    """Call ``function`` with the list of all values, sorted by event time. The values stay in memory until the window expires.
 
     Raises:
-        TypeError: an argument has an invalid type.
+        TypeError: An argument has an invalid type.
 
     >>> import statistics
     >>> spread = apply(statistics.pstdev, "value")

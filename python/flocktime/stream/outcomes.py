@@ -1,4 +1,4 @@
-"""What a run returns: panes, asides and the totals."""
+"""The output of a run: results (panes), rejected records (asides) and totals."""
 
 from __future__ import annotations
 
@@ -12,20 +12,21 @@ Missed = tuple[Literal["late", "full", "partly"], tuple[tuple[Any, Any], ...]]
 
 
 class Pane(NamedTuple):
-    """One result: the value of a key and window.
+    """The result for one key and window.
 
-    Times are numbers if the stream has a ``unit``, else ``datetime`` in UTC. Sessions of a key may begin at the same time, so
-    that ``end`` belongs to their identity.
+    ``start`` and ``end`` are numbers if the stream has a ``unit``, and otherwise ``datetime`` objects in UTC. Two sessions of the
+    same key can have the same ``start``, so include ``end`` when you identify a session.
 
     Attributes:
-        key: the value of ``by``, or ``None``.
-        start: when the window begins.
-        end: when it ends. A record at this time belongs to the next window.
-        epoch: of the timestamps; 0 for other times.
-        value: the results of the folds by name.
-        kind: ``"early"`` before the window is complete, ``"on-time"`` when it is, ``"late"`` after a late record.
-        index: 0 for the first pane of a window, then one more than that of the pane it replaces.
-        replaces: all panes that this one replaces. A session that joins two others replaces the panes of both.
+        key: The value of the ``by`` column, or ``None``.
+        start: The start of the window (inclusive).
+        end: The end of the window (exclusive).
+        epoch: The epoch of the window's timestamps, or 0 if the times are not ``Timestamp`` objects.
+        value: The result of each aggregate, by name.
+        kind: ``"early"`` before the window closes, ``"on-time"`` when it closes, or ``"late"`` for a correction.
+        index: 0 for a window's first pane, and otherwise the index of the replaced pane plus 1. With Kafka, it is the position
+            in the partition instead.
+        replaces: All earlier panes that this pane replaces. A session that joins two sessions replaces the panes of both.
     """
 
     key: Any
@@ -39,18 +40,19 @@ class Pane(NamedTuple):
 
 
 class Aside(NamedTuple):
-    """A record that is missing in at least one window.
+    """An entry of the side output: a record that at least one window does not include, and the reason.
 
-    If the ``result`` of a fold raises, the pane has ``None`` there, and an aside without record has the error.
+    If a fold's ``result`` method raises an exception, the fold's value in the pane is ``None``, and the exception is reported in
+    an ``Aside`` that has no record.
 
     Attributes:
-        record: the record.
-        position: how many records the run had read before it; ``None`` without record.
-        reason: ``"late"``, ``"future"``: further ahead than ``max_lead``, ``"full"``: more than ``max_open`` windows, or
-            ``"bad"``: a column or a fold raised ``error``.
-        windows: the windows that miss the record, as pairs ``(start, end)``, if the reason is ``"late"`` or ``"full"``.
-        lead: how many seconds its time is ahead of its arrival; negative if it is behind, ``None`` if not known.
-        error: the exception, if the reason is ``"bad"``.
+        record: The record.
+        position: The record's index in the input, or ``None`` if there is no record.
+        reason: ``"late"``, ``"future"`` (its lead exceeds ``max_lead``), ``"full"`` (``max_open`` is reached) or ``"bad"`` (a
+            column or a fold raised ``error``).
+        windows: For ``"late"`` and ``"full"``, the windows that do not include the record, as ``(start, end)`` pairs.
+        lead: The event time minus the arrival, in seconds, or ``None`` if unknown. It is negative for a delayed record.
+        error: The exception, if the reason is ``"bad"``.
     """
 
     record: Any
@@ -66,14 +68,17 @@ class Report:
     """The totals of a run: ``records == counted + late + future + full + bad``.
 
     Attributes:
-        records: how many were read.
-        counted: how many are in all their windows, or in some.
-        partly: how many of the counted ones were late for some sliding windows.
-        late, future, full, bad: how many are in no window, by reason.
-        steps_back: how many arrived earlier than the record before them. They count as arrived at the log clock.
-        lead: by how many seconds the time of a record was ahead of its arrival at most.
-        lead_key: the key of that record.
-        open: how many aggregates are in memory, one for each key and window.
+        records: The number of records read.
+        counted: The number of records that are included in at least one window.
+        partly: The number of counted records that were late for some of their sliding windows.
+        late: The number of records that were late for all their windows.
+        future: The number of records whose lead exceeded ``max_lead``.
+        full: The number of records that were rejected because ``max_open`` was reached.
+        bad: The number of records for which a column or a fold raised an exception.
+        steps_back: The number of records whose arrival was before the log clock. They are treated as arriving at the log clock.
+        lead: The greatest amount by which a record's event time was ahead of its arrival, in seconds.
+        lead_key: The key of the record with that lead.
+        open: The number of aggregates in memory, one per key and window.
     """
 
     records: int

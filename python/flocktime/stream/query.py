@@ -1,4 +1,4 @@
-"""Definitions: a stream, its windows, and what is calculated. They are frozen, and compared and printed by content."""
+"""Query definitions: a stream, its windows and its aggregates. Definitions are immutable and compare by value."""
 
 from __future__ import annotations
 
@@ -22,22 +22,24 @@ __all__ = ["Query", "Stream", "Windowed"]
 
 @dataclass(frozen=True, kw_only=True, repr=False)
 class Stream:
-    """Records with the times that decide about them. A column is a name, for ``record[name]``, or a function of the record.
+    """The starting point of a query: it defines how to read each record's event time and ingestion time.
 
-    A record is late only because of its own two times, never because of other records.
+    A column is a name, which is read as ``record[name]``, or a function that takes the record. Whether a record is late depends
+    only on its own two times, never on other records. Durations are seconds or a ``timedelta``.
 
     Args:
-        time: the column that says when a record happened. ``None``: an ``EventBuffer`` gives its timestamp.
-        arrival: the column that says when the log accepted it. It must ascend. ``None``: an ``EventBuffer`` gives its
-            timestamp, and other input is finished history, in which nothing is late.
-        unit: what times count if they are numbers: ``"s"``, ``"ms"``, ``"us"`` or ``"ns"`` since 1970. ``None``: they are
-            ``Timestamp``, aware ``datetime`` or ISO text.
-        max_delay: the longest expected delay from ``time`` to ``arrival``, in seconds or as ``timedelta``. Windows close so
-            long after their end. It is required if there are two columns.
-        max_lead: how far ``time`` may be ahead of ``arrival``, in seconds or as ``timedelta``.
+        time: The column with the event time. If ``None``, the timestamp from an ``EventBuffer`` or a Kafka message is used.
+        arrival: The column with the ingestion time, which must be in ascending order. If ``None``, the timestamp from an
+            ``EventBuffer`` or a Kafka message is used. Any other input is then a batch, in which no record is late.
+        unit: The unit of numeric times since 1970: ``"s"``, ``"ms"``, ``"us"`` or ``"ns"``. If ``None``, each time must be a
+            ``Timestamp``, a timezone-aware ``datetime`` or an ISO 8601 string.
+        max_delay: The longest expected delay between ``time`` and ``arrival``. A window closes this long after its end.
+            Required if ``time`` and ``arrival`` are different columns.
+        max_lead: How far ``time`` may be ahead of ``arrival`` before the record is rejected as ``"future"``.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type, or ``max_delay`` is missing.
+        ValueError: An argument has an invalid value, or ``max_delay`` is missing.
+        TypeError: An argument has an invalid type.
 
     >>> Stream(time="at", arrival="received", unit="ms", max_delay=10)
     Stream(time='at', arrival='received', unit='ms', max_delay=10)
@@ -56,11 +58,13 @@ class Stream:
         if self.unit is not None and self.unit not in UNITS:
             raise ValueError(f"unit must be one of {', '.join(map(repr, UNITS))}, got {self.unit!r}")
         if self.arrival is not None and self.time is None:
-            raise ValueError("time is missing: name the column that says when a record happened")
+            raise ValueError("time is missing: set it to the column that contains the event time")
         if self.max_delay is not None:
             object.__setattr__(self, "max_delay", duration("max_delay", self.max_delay))
         elif self.arrival is not None and self.arrival != self.time:
-            raise ValueError("max_delay is missing: say how many seconds a record takes at most from time to arrival")
+            raise ValueError(
+                "max_delay is missing: set it to the longest expected delay from time to arrival, in seconds"
+            )
         object.__setattr__(self, "max_lead", duration("max_lead", self.max_lead))
 
     def __repr__(self) -> str:
@@ -75,17 +79,20 @@ class Stream:
         early: Count | Every | None = None,
         late: Count | Every = Count(1),  # noqa: B008  # it is frozen
     ) -> Windowed:
-        """Divide the stream into windows.
+        """Group the records by key and time window.
 
         Args:
-            window: the windows of each key.
-            by: the column that is the key; ``None``: there is one window for all records.
-            lateness: how long a closed window still accepts records and emits corrections, in seconds or as ``timedelta``.
-            early: when open windows emit panes; ``None``: never.
-            late: when closed windows emit corrections. What is left is emitted when the window expires.
+            window: The type and size of the windows.
+            by: The column with the key. If ``None``, all records have the same key.
+            lateness: How long a closed window still accepts records and emits corrections, in seconds or as a ``timedelta``.
+            early: When an open window emits intermediate results. If ``None``, it emits none.
+            late: When a closed window emits corrections. Any remaining change is emitted when the window expires.
+
+        Returns:
+            A ``Windowed`` stream. Call its ``agg`` method to complete the query.
 
         Raises:
-            ValueError, TypeError: an argument has an invalid value or type.
+            ValueError, TypeError: An argument has an invalid value or type.
 
         >>> Stream(time="at").window(Tumbling(60), by="device", lateness=3600)
         Stream(time='at').window(Tumbling(size=60, offset=0), by='device', lateness=3600)
@@ -95,7 +102,7 @@ class Stream:
 
 @dataclass(frozen=True, repr=False)
 class Windowed:
-    """A stream that is divided into windows, as ``Stream.window`` returns it."""
+    """A stream that is grouped into windows, as returned by ``Stream.window``."""
 
     stream: Stream
     window: Tumbling | Sliding | Session
@@ -114,19 +121,21 @@ class Windowed:
             if not isinstance(trigger, Count | Every):
                 raise TypeError(f"{name} must be Count or Every, not {trigger!r}")
         if self.late != Count(1) and not self.lateness:
-            raise ValueError("late has no effect without lateness: say how long closed windows accept records")
+            raise ValueError(
+                "late has no effect without lateness: set lateness to how long closed windows accept records"
+            )
 
     def __repr__(self) -> str:
         return f"{self.stream!r}.window({_changed(self, repr(self.window), 'by', 'lateness', 'early', 'late')})"
 
     def agg(self, *unnamed: Never, **folds: ColumnFold | Fold) -> Query:
-        """Say what is calculated for each key and window.
+        """Define the aggregates to calculate for each key and window, and return the ``Query``.
 
         Args:
-            folds: by the name of the result.
+            folds: The aggregate functions. Each keyword becomes a key of ``pane.value``.
 
         Raises:
-            TypeError: there is no fold, one has no name, or an argument is none.
+            TypeError: No aggregate is given, an aggregate has no keyword, or an argument is not an aggregate function.
 
         >>> from flocktime.stream import count, mean
         >>> Stream(time="at").window(Tumbling(60)).agg(requests=count(), size=mean("bytes"))
@@ -141,8 +150,7 @@ class Windowed:
 
 @dataclass(frozen=True, repr=False)
 class Query:
-    """What a stream is to calculate, as ``Windowed.agg`` returns it. It may be run any number of times, also
-    by several threads at once.
+    """A complete query, as returned by ``Windowed.agg``. You can run it any number of times, even in several threads at once.
 
     >>> from flocktime.stream import count
     >>> query = Stream(time="at", unit="s").window(Tumbling(60), by="route").agg(requests=count())
@@ -160,22 +168,23 @@ class Query:
     def run(
         self, records: Iterable[Any], *, aside: Callable[[Aside], object] | None = None, max_open: int = MAX_OPEN
     ) -> Iterator[Pane]:
-        """Yield the result of each key and window as soon as the window closes.
+        """Yield a ``Pane`` for each key and window as soon as the window closes.
 
-        Records are read one by one. If you leave the iteration, the others stay in their source. ``start().panes(records)``
-        does the same, but keeps the totals, and the open windows if ``records`` raises an exception.
+        Records are read one at a time. If you leave the loop, unread records remain in the source. Use ``start().panes(records)``
+        instead if you need the totals, or want to keep the open windows when ``records`` raises an exception.
 
         Args:
-            records: any iterable, or an ``EventBuffer``, which is read until it is closed and empty.
-            aside: called with each record that is missing in a window. ``None``: the 1st, 10th, 100th … are logged.
-            max_open: how many aggregates are kept in memory, one for each key and window. Beyond it, records of new
-                windows go to ``aside``. With ``lateness``, sliding windows count when they close; without room then,
-                their late records go to ``aside``.
+            records: Any iterable, or an ``EventBuffer``, which is read until it is closed and empty.
+            aside: The side output: a function that receives an ``Aside`` for each record that a window does not include.
+                If ``None``, the 1st, 10th, 100th (and so on) record is logged for each reason.
+            max_open: The maximum number of aggregates in memory, one per key and window. At the limit, records that need a new
+                window are passed to ``aside``. With ``lateness``, a sliding window counts towards the limit when it closes. If
+                there is no room then, its late records are passed to ``aside``.
 
         Raises:
-            WrongTime: the first record shows that the definition is wrong.
-            ValueError, TypeError: an argument has an invalid value or type, or the definition does not fit the records. If
-                all of them are bad, for example because no record has a column, it is raised at the end.
+            WrongTime: The first record's time does not have the format that the ``Stream`` defines.
+            ValueError, TypeError: An argument has an invalid value or type, or the query does not fit the input. If every record
+                is bad, for example because a column is misspelt, ``ValueError`` is raised at the end of the input.
         """
         return self.start(max_open=max_open, stamped=is_buffer(records)).panes(records, aside=aside)
 
@@ -186,37 +195,38 @@ class Query:
         aside: Callable[[Aside], object] | None = None,
         max_open: int = MAX_OPEN,
     ) -> AsyncIterator[Pane]:
-        """``run`` for ``asyncio``: other tasks run while this one waits. ``aside`` may be a coroutine function.
+        """The ``asyncio`` version of ``run``. ``aside`` may be a coroutine function.
 
-        If no record comes, windows close only with an ``EventBuffer``. For other sources, see ``Run.panes_async``.
+        While the source is idle, windows close only if the source is an ``EventBuffer``. For others, see ``Run.panes_async``.
         """
         return self.start(max_open=max_open, stamped=is_buffer(records)).panes_async(records, aside=aside)
 
     def start(self, *, max_open: int = MAX_OPEN, stamped: bool = False) -> Run:
-        """Start a run that you give the records yourself.
+        """Return a new ``Run``, to which you feed the records yourself.
 
         Args:
-            max_open: how many aggregates it keeps in memory, one for each key and window.
-            stamped: records come as pairs ``(timestamp, record)``, as ``EventBuffer.drain`` returns them.
+            max_open: The maximum number of aggregates in memory, one per key and window.
+            stamped: Whether the records are ``(timestamp, record)`` pairs, as returned by ``EventBuffer.drain``.
 
         Raises:
-            ValueError, TypeError: an argument has an invalid value or type, or the definition does not fit the input.
+            ValueError, TypeError: An argument has an invalid value or type, or the query does not fit the input.
         """
         return Run(self, integer("max_open", max_open, 1, 2**63 - 1), stamped)
 
     def sql(self, table: str = "records") -> str:
-        """The final values as a ``SELECT`` over the stored records, for example to check them in a database.
+        """Return a ``SELECT`` statement that calculates the same final results from stored records.
 
-        It has a column for the key, ``window_start``, and one for each fold. It is written for DuckDB, and for PostgreSQL if
-        you replace ``time_bucket`` by ``date_bin``. Without ``unit``, columns of times must have the type ``TIMESTAMPTZ``;
-        with it, they may have any type of numbers. Missing keys must be ``NULL``, not NaN.
-        Arrivals must ascend in the log, so that ``report().steps_back`` is 0.
+        The result has a column for the key, ``window_start``, and a column for each aggregate. The statement is written for
+        DuckDB. For PostgreSQL, replace ``time_bucket`` with ``date_bin``.
+
+        Time columns must be ``TIMESTAMPTZ``, or any numeric type if the stream has a ``unit``. Missing keys must be ``NULL``, not
+        NaN. The results match ``run`` if the arrivals were in ascending order, that is, if ``report().steps_back`` is 0.
 
         Args:
-            table: the name of a table or view with the records.
+            table: The name of the table or view that contains the records.
 
         Raises:
-            ValueError: SQL cannot express the query. The message names an alternative.
+            ValueError: SQL cannot express the query. The message suggests an alternative.
 
         >>> from flocktime.stream import count
         >>> stream = Stream(time="at", arrival="received", unit="s", max_delay=30)
@@ -237,18 +247,19 @@ class Query:
         return to_sql(self, table)
 
     def flink_sql(self, records: str = "records", results: str = "results", asides: str = "asides") -> list[str]:
-        """The statements with which Apache Flink calculates the final values, for a cluster of your own.
+        """Return the Flink SQL statements that calculate the same final results on an Apache Flink cluster.
 
-        Each window is emitted once, when it accepts no more records. ``flocktime.stream.flink.run_on_flink`` submits them.
+        Each window is emitted once, when it stops accepting records. ``flocktime.stream.flink.run_on_flink`` submits the
+        statements for you.
 
         Args:
-            records: the name of a table with the records. Its times are ``BIGINT`` columns.
-            results: that of a table for the key, ``window_start BIGINT`` and the value of each fold.
-            asides: that of a table for late and future records. It has the columns of ``records``, then
+            records: The name of the input table. Its time columns must be ``BIGINT``.
+            results: The name of the output table. Its columns are the key, ``window_start BIGINT`` and each aggregate.
+            asides: The name of the table for late and future records. It has the columns of ``records``, followed by
                 ``event_time TIMESTAMP(3)`` and ``reason STRING``.
 
         Raises:
-            ValueError: Flink cannot run the query. The message names an alternative.
+            ValueError: Flink cannot run the query. The message suggests an alternative.
         """
         from flocktime.stream.flink import to_flink_sql  # few programs need it
 

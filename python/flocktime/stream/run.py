@@ -1,4 +1,4 @@
-"""``Run``: a query at work, as a state machine without I/O."""
+"""``Run``: a running query, implemented as a state machine without I/O."""
 
 from __future__ import annotations
 
@@ -41,11 +41,10 @@ _log: Final = logging.getLogger("flocktime.stream")
 
 
 class Run:
-    """A query at work, as ``Query.start`` returns it. It does no I/O: you give it records and times.
-    Only one thread at a time may use it.
+    """A running query, as returned by ``Query.start``. It does no I/O: you feed it records and advance its time.
 
-    Each call returns what it found, in order: a ``Pane`` for each result, and an ``Aside`` for each record that is missing
-    in a window.
+    ``feed``, ``tick`` and ``finish`` each return a list of new output, in order: a ``Pane`` for each result, and an ``Aside`` for
+    each record that a window does not include. Only one thread at a time may use a run.
 
     >>> from flocktime.stream import Stream, Tumbling, count
     >>> stream = Stream(time="at", arrival="received", unit="s", max_delay=2)
@@ -92,14 +91,14 @@ class Run:
         self._pending: tuple[Any, ...] = ()
 
     def feed(self, records: Iterable[Any]) -> list[Pane | Aside]:
-        """Add records.
+        """Add records, and return the resulting panes and asides.
 
-        If ``records`` or a signal handler raises an exception, the records that were read are kept, and the next call returns
-        what they led to.
+        If ``records`` or a signal handler raises an exception, the run keeps the records that it has already read. The next call
+        returns their output.
 
         Raises:
-            WrongTime: the first record of the run shows that the definition is wrong.
-            ValueError: the run is finished.
+            WrongTime: The time of the run's first record does not have the format that the ``Stream`` defines.
+            ValueError: The run has already finished.
         """
         before = self._windows.records
         for _ in self._steps(records):
@@ -109,14 +108,14 @@ class Run:
         return self._take()
 
     def tick(self, now: Any) -> list[Pane | Aside]:
-        """Say that no earlier arrival than ``now`` follows, so that windows close although no record comes.
+        """Advance the log clock (watermark) while the source is idle, and return the output of the windows that close.
 
         Args:
-            now: a time in the form of the arrivals. If it is before the log clock, it changes nothing. ``Timestamp.MAX``
-                says that nothing follows, as ``finish`` does.
+            now: A time in the same format as the arrivals. You promise that no future record has an earlier arrival. A time
+                before the log clock has no effect. ``Timestamp.MAX`` is equivalent to calling ``finish``.
 
         Raises:
-            ValueError, TypeError: it is no such time, or records have no arrival.
+            ValueError, TypeError: ``now`` is not a valid time, or the stream has no arrivals.
         """
         if self._is_history:
             raise ValueError("a stream without arrival has no log clock: call finish() at the end")
@@ -138,7 +137,7 @@ class Run:
             self._standstill.notice(self._clock)
 
     def finish(self) -> list[Pane | Aside]:
-        """Say that nothing follows, so that all windows close. After an exception, another call goes on."""
+        """End the input, close all windows and return their output. If an exception interrupts the call, call it again."""
         for _ in self._finish():
             pass
         return self._take()
@@ -152,10 +151,10 @@ class Run:
         yield
 
     def panes(self, records: Iterable[Any], *, aside: Callable[[Aside], object] | None = None) -> Iterator[Pane]:
-        """Yield the panes of all records, as ``Query.run`` does.
+        """Read all records and yield their panes, like ``Query.run``.
 
-        If you leave the loop, or anything in it raises an exception, the run keeps the open windows and all panes that it has
-        not yielded. Call it again with the records that follow, or ``finish``.
+        If you leave the loop or an exception ends it, the run keeps its open windows and all panes that it has not yielded. To
+        continue, call ``panes`` again with the remaining records, or call ``finish``.
 
         >>> from flocktime.stream import Stream, Tumbling, count
         >>> run = Stream(time="at", unit="s").window(Tumbling(10)).agg(n=count()).start()
@@ -170,7 +169,7 @@ class Run:
     def panes_async(
         self, records: AsyncIterable[Any] | EventBuffer, *, aside: Callable[[Aside], object] | None = None
     ) -> AsyncIterator[Pane]:
-        """``panes`` for ``asyncio``, as ``Query.run_async`` does. Other tasks may call ``tick`` when no record comes."""
+        """The ``asyncio`` version of ``panes``. Other tasks may call ``tick`` while the source is idle."""
         self._check_source(records)
         return panes_async(self, records, aside)
 
@@ -179,7 +178,7 @@ class Run:
             raise ValueError("an EventBuffer returns pairs (timestamp, record): call start(stamped=True)")
 
     def report(self) -> Report:
-        """The totals until now."""
+        """Return the totals so far."""
         missed = self._missed
         lead, key = self._lead
         return Report(
@@ -347,7 +346,7 @@ class Run:
             if self._is_sorted and clock - arrival > self._windows.keep:
                 self._is_sorted = False
                 _log.warning(
-                    "arrivals are not sorted: one is %s s before the log clock, so that records may be late. "
+                    "arrivals are not sorted: an arrival is %s s before the log clock, so records may be late. "
                     "Sort the records by arrival",
                     self._scale.seconds(clock - arrival),
                 )
@@ -370,7 +369,7 @@ class Run:
             if likely != unit:
                 message = "%s %s is not from 2001 to 2286 with unit=%r: is the unit %r?"
                 if name == "arrival":
-                    message += " Both columns need the same one"
+                    message += " Both columns must use the same unit"
                 _log.warning(message, name, self._scale.show(each), unit, likely)
         self._is_unit_checked = True
 
@@ -411,11 +410,11 @@ class Run:
 def _check_input(stream: Stream, stamped: bool) -> None:
     """Refuse a definition that does not fit the records."""
     if not stamped and stream.time is None:
-        raise ValueError("time is missing: Stream(time=...) names the column that says when a record happened")
+        raise ValueError("time is missing: Stream(time=...) names the column that contains the event time")
     if stamped and stream.arrival is not None:
         raise ValueError("arrival must not be set: for an EventBuffer, the timestamps are the arrivals")
     if stamped and stream.time is not None and stream.max_delay is None:
-        raise ValueError("max_delay is missing: say how many seconds pass at most from time to arrival")
+        raise ValueError("max_delay is missing: set it to the longest expected delay from time to arrival, in seconds")
 
 
 def _scale(windowed: Windowed, stamped: bool) -> Microseconds | Numbers:

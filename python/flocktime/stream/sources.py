@@ -42,7 +42,9 @@ def is_buffer(records: object) -> bool:
     watermark = records.watermark
     # If the buffer issues the timestamps, its watermark has the node of its clock, until it is closed and empty.
     if watermark is None or (watermark != Timestamp.MAX and watermark.node != records.clock.node):
-        raise ValueError("the buffer takes given timestamps: keep them in a column, and let the buffer issue its own")
+        raise ValueError(
+            "a buffer with given timestamps is not supported: store them in a column, and let the buffer issue its own"
+        )
     return True
 
 
@@ -172,7 +174,7 @@ def log_some() -> Callable[[Aside], None]:
         counts[aside.reason] += 1
         if str(counts[aside.reason]).rstrip("0") == "1":
             _log.warning(
-                "%s record, number %d of them: %s",
+                "%s record (%d so far): %s",
                 aside.reason,
                 counts[aside.reason],
                 f"{described_aside(aside)}. Pass aside= to receive such records",

@@ -107,22 +107,22 @@ def check(query: Query, reserved: Sequence[str] = RESERVED) -> None:
         raise ValueError("time is missing: Stream(time=...) names the column with the times of stored records")
     if stream.arrival == stream.time:
         raise ValueError(
-            f"arrival is {stream.arrival!r}, as time is, so that a record is late because of others: "
+            f"arrival is {stream.arrival!r}, the same column as time, so a record can be late because of others: "
             "name the column with the arrivals, or leave arrival out"
         )
     for length in () if isinstance(window.size, str) else (window.size, window.offset, window.step):
         if stream.unit and not isinstance(in_units(microseconds(length), stream.unit), int):
             raise ValueError(
-                f"{length} s is no whole number of unit={stream.unit!r}: store the times in a smaller unit"
+                f"{length} s is not a whole number of unit={stream.unit!r}: store the times in a smaller unit"
             )
     for name, fold in query.folds:
         if type(fold) not in AGGREGATES:
             raise ValueError(
-                f"{name}={fold!r} has no equal in SQL: use count, sum, mean, min or max, or run the query in Python"
+                f"{name}={fold!r} has no SQL equivalent: use count, sum, mean, min or max, or run the query in Python"
             )
     names = columns(query)
     if function := next((name for name in names if not isinstance(name, str)), None):
-        raise ValueError(f"SQL cannot call {function!r}: store its values in a column, and use the name of that")
+        raise ValueError(f"SQL cannot call {function!r}: store its values in a column, and pass that column's name")
     results = [query.windowed.by, *dict(query.folds)]
     if taken := next((name for name in reserved if name in [*names, *results]), None):
         raise ValueError(f"{taken!r} is a column that the statement adds: choose another name")

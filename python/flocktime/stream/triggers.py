@@ -1,4 +1,4 @@
-"""Triggers: when a window emits a pane before it closes, or after a late record."""
+"""Triggers, which control when a window emits early results and corrections."""
 
 from __future__ import annotations
 
@@ -12,7 +12,7 @@ __all__ = ["Count", "Every"]
 
 @dataclass(frozen=True, slots=True)
 class Count:
-    """Emit a pane for each ``n`` records of a key and window.
+    """A trigger that emits a pane after every ``n`` records of a key and window.
 
     >>> Count(100)
     Count(n=100)
@@ -26,7 +26,7 @@ class Count:
 
 @dataclass(frozen=True, slots=True)
 class Every:
-    """Emit panes of all changed windows whenever the log clock reaches a multiple of ``seconds``.
+    """A trigger that emits a pane for each changed window whenever the log clock (watermark) reaches a multiple of ``seconds``.
 
     >>> Every(60)
     Every(seconds=60)

@@ -1,4 +1,4 @@
-"""Windows: which records are aggregated together."""
+"""Window types, which determine the records that are aggregated together."""
 
 from __future__ import annotations
 
@@ -20,16 +20,16 @@ CALENDAR: Final = ("day", "week", "month")
 
 @dataclass(frozen=True, repr=False)
 class Tumbling:
-    """Windows one after the other. Each record belongs to one.
+    """Consecutive windows that do not overlap. Each record belongs to exactly one window.
 
     Args:
-        size: in seconds or as ``timedelta``; or ``"day"``, ``"week"`` (from Monday) or ``"month"`` of a time zone, whose days
-            may have 23 or 25 hours.
-        offset: windows begin so long after a multiple of ``size`` since 1970, in UTC; before it, if it is negative.
-        zone: the time zone of days, weeks and months, as a name or ``ZoneInfo``.
+        size: The length in seconds or as a ``timedelta``. For calendar windows in a time zone, pass ``"day"``, ``"week"`` (from
+            Monday) or ``"month"``. A calendar day may have 23 or 25 hours.
+        offset: Windows start this long after a multiple of ``size`` since 1970, in UTC. It may be negative.
+        zone: The time zone of calendar windows, as a name or a ``ZoneInfo``.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type.
+        ValueError, TypeError: An argument has an invalid value or type.
 
     >>> Tumbling(3600)
     Tumbling(size=3600, offset=0)
@@ -63,20 +63,20 @@ class Tumbling:
 
     @property
     def step(self) -> Duration | str:
-        """The distance between the beginnings of two windows."""
+        """The interval between the starts of consecutive windows."""
         return self.size
 
 
 @dataclass(frozen=True)
 class Sliding:
-    """Windows of the same size that overlap: one begins every ``every`` seconds. Other engines call them hopping.
+    """Overlapping windows of equal size. Other engines call them hopping windows.
 
     Args:
-        size: in seconds or as ``timedelta``, a multiple of ``every``, at most 10,000 times as long.
-        every: the distance between the beginnings of two windows.
+        size: The length in seconds or as a ``timedelta``. It must be a multiple of ``every``, and at most 10,000 times ``every``.
+        every: The interval between the starts of consecutive windows, in seconds or as a ``timedelta``.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type.
+        ValueError, TypeError: An argument has an invalid value or type.
 
     >>> Sliding(600, every=60)
     Sliding(size=600, every=60)
@@ -95,26 +95,26 @@ class Sliding:
 
     @property
     def step(self) -> Duration:
-        """The distance between the beginnings of two windows."""
+        """The interval between the starts of consecutive windows."""
         return self.every
 
     @property
     def offset(self) -> Duration:
-        """Windows begin at a multiple of ``every``."""
+        """Always 0, because sliding windows start at multiples of ``every``."""
         return 0
 
 
 @dataclass(frozen=True)
 class Session:
-    """Windows of activity: records of a key belong together if their times are less than ``gap`` apart.
+    """Session windows: records of a key belong to the same window if their event times are less than ``gap`` apart.
 
-    A session begins at its first record and ends ``gap`` after its last one.
+    A session starts at its first record and ends ``gap`` after its last record.
 
     Args:
-        gap: in seconds or as ``timedelta``.
+        gap: The period of inactivity that ends a session, in seconds or as a ``timedelta``.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type.
+        ValueError, TypeError: An argument has an invalid value or type.
 
     >>> Session(1800)
     Session(gap=1800)

@@ -1,4 +1,4 @@
-"""The live page of a flock, and its parts for browsers."""
+"""A live web page that shows a flock's status, and a feed that streams your service's events to browsers."""
 
 from flocktime.web.feed import EventFeed
 from flocktime.web.live_page import LivePage

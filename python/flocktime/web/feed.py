@@ -1,7 +1,7 @@
-"""``EventFeed``: the latest events of a service, for any number of browsers.
+"""``EventFeed``: a service's latest events, for any number of browsers.
 
-A reader is only a position: the last timestamp that it has, as hexadecimal digits, which sort like timestamps. So a reader that
-continues and one that resumes after a cut are the same, and a slow reader needs no memory here.
+A reader's only state is its position: the last timestamp that it received, as hexadecimal digits, which sort like timestamps.
+Resuming after a lost connection therefore works like any other read, and a slow reader uses no memory here.
 """
 
 from __future__ import annotations
@@ -49,16 +49,16 @@ class _Ahead(bytes):
 
 
 class EventFeed:
-    """A bounded log of the latest events, in timestamp order. ``LivePage`` sends it to browsers.
+    """A bounded log of the latest events, in timestamp order. ``LivePage`` streams it to browsers as server-sent events.
 
-    All readers share its memory. A reader that is too slow, or resumes too late, is told that it has missed events.
+    All readers share the same log. A reader that is too slow, or reconnects too late, receives a ``"gap"`` event.
 
     Args:
-        capacity: how many events are kept, 1 to 1,000,000.
-        max_bytes: how much memory they may use as JSON, 1 MiB to 1 GiB.
+        capacity: The maximum number of events to keep, from 1 to 1,000,000.
+        max_bytes: The maximum total size of the events as JSON, from 1 MiB to 1 GiB.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type.
+        ValueError, TypeError: An argument has an invalid value or type.
 
     >>> from flocktime import EventBuffer
     >>> buffer, feed = EventBuffer(1000), EventFeed()
@@ -83,23 +83,23 @@ class EventFeed:
         self._warned_s = -WARNING_S
 
     def publish(self, events: Iterable[Any], watermark: Timestamp | None = None) -> None:
-        """Add events, and say how far the log is complete. Any thread may call this.
+        """Append events and advance the feed's watermark. You can call this method from any thread.
 
-        Call it at least once a second, also without events: a browser that merges several feeds waits for each watermark.
-        One thread at a time should drain a buffer and publish its events, so that they stay in order.
+        Call it at least once per second, even without events, because a browser that merges several feeds waits for each feed's
+        watermark. To keep events in order, let only one thread at a time drain a buffer and publish its events.
 
-        An event is refused if its timestamp is not above all earlier ones or comes from a clock that is ahead, or if it has
-        more than 65,536 bytes as JSON or cannot be written as JSON. The others are published, and the logger ``flocktime``
-        gets a warning with the reason, once a minute at most.
+        An event is rejected if its timestamp is not greater than all earlier timestamps or comes from a clock that is too far
+        ahead. It is also rejected if it cannot be serialised as JSON, or if its JSON exceeds 65,536 bytes. The remaining events
+        are still published, and the ``flocktime`` logger reports the reason in at most one warning per minute.
 
         Args:
-            events: pairs ``(timestamp, event)``, as ``EventBuffer.drain`` returns them, and the results of stream windows,
-                as ``Run.feed`` returns them. JSON has no form for some objects: a ``datetime`` becomes
-                ISO 8601 text, NaN and infinity become ``null``, and others their ``str()``.
-            watermark: all later events have greater timestamps. Results of stream windows follow it in the log.
+            events: ``(timestamp, event)`` pairs from ``EventBuffer.drain``, and panes and asides from ``Run.feed``. In the JSON,
+                a ``datetime`` becomes an ISO 8601 string, NaN and infinity become ``null``, and any other unsupported object
+                becomes its ``str()``.
+            watermark: A promise that all later events have greater timestamps. Panes and asides are placed after the watermark.
 
         Raises:
-            TypeError: an argument has an invalid type. Nothing was published.
+            TypeError: An argument has an invalid type. Nothing was published.
         """
         if watermark is not None and not isinstance(watermark, Timestamp):
             raise TypeError(f"watermark must be a Timestamp, not {type(watermark).__name__}")

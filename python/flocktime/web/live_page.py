@@ -1,4 +1,4 @@
-"""``LivePage``: the page of a flock, with the events of a service, as an ASGI application."""
+"""``LivePage``: an ASGI application that shows a flock's status and a service's events."""
 
 from __future__ import annotations
 
@@ -23,18 +23,18 @@ __all__ = ["LivePage"]
 
 
 class LivePage:
-    """The page of ``flocktime node --status`` as an ASGI application, with the events of your service.
+    """An ASGI application that serves the live page of ``flocktime node --status``, together with your service's events.
 
-    It has no login, and shows the names and addresses of all peers. Mount it where your service checks its users.
+    The page has no authentication and shows the names and addresses of all peers. Mount it behind your service's access control.
 
     Args:
-        flock: the flock of this process; ``None``: the page shows events only.
-        feed: the events; ``None``: the page shows the flock only.
-        hosts: further values of the ``Host`` header that are served on a loopback address, for a proxy on this machine that
-            passes the header on. ``localhost`` and loopback addresses always are.
+        flock: This process's flock. If ``None``, the page shows only events.
+        feed: The events to show. If ``None``, the page shows only the flock.
+        hosts: Additional ``Host`` header values to accept when serving on a loopback address. You need this behind a local
+            reverse proxy that forwards the header. ``localhost`` and loopback addresses are always accepted.
 
     Raises:
-        TypeError: an argument has an invalid type, or there is neither a flock nor a feed.
+        TypeError: An argument has an invalid type, or neither ``flock`` nor ``feed`` is given.
 
     >>> from flocktime.web import EventFeed
     >>> page = LivePage(feed=EventFeed())       # with FastAPI: app.mount("/flocktime", page)

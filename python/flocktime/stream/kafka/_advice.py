@@ -22,7 +22,9 @@ def check_settings(topic: Topic, query: Query) -> None:
     """
     settings = topic.settings()
     if settings is None:
-        _log.info("the settings of %s are not checked, because the login lacks the right DescribeConfigs", topic.name)
+        _log.info(
+            "the settings of %s are not checked, because the client lacks the DescribeConfigs permission", topic.name
+        )
         return
     if "compact" in settings.get("cleanup.policy", ""):
         raise ValueError(
@@ -32,16 +34,14 @@ def check_settings(topic: Topic, query: Query) -> None:
     tool = f"kafka-configs.sh --bootstrap-server {topic.servers} --alter --topic {topic.name} --add-config"
     needed_ms, kept_ms = horizon(query)[0], int(settings.get("retention.ms", -1))
     if 0 <= kept_ms < needed_ms:
-        why = (
-            f"keeps messages for {kept_ms / 1000} s, but a restart needs those of {needed_ms / 1000} s. For a day more"
-        )
+        why = f"keeps messages for {kept_ms / 1000} s, but a restart needs the last {needed_ms / 1000} s. To add a spare day, run"
         _log.warning("%s %s: %s retention.ms=%s", topic.name, why, tool, needed_ms + _DAY_MS)
     max_delay_s: Any = query.windowed.stream.max_delay or 0
     accepted_lead_ms = settings.get("message.timestamp.after.max.ms")  # since Kafka 3.6
     is_limited = accepted_lead_ms is not None and int(accepted_lead_ms) < 1000 * max_delay_s
     if settings.get("message.timestamp.type") == "CreateTime" and not is_limited:
         why = (
-            "has the timestamps of its producers, so one fast clock makes the punctual records of all others late. "
-            "The broker's time prevents that, but replaces the timestamps of new messages for all consumers of the topic"
+            "uses its producers' timestamps, so a producer with a fast clock can make other producers' records late. "
+            "To use the broker's time instead, which changes the timestamps of new messages for all consumers, run"
         )
         _log.warning("%s %s: %s message.timestamp.type=LogAppendTime", topic.name, why, tool)
