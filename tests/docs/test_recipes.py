@@ -95,7 +95,7 @@ def test_logging(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest
 
 def test_the_logs_of_servers(tmp_path: Path) -> None:
     """With ``log.json``, the loggers of uvicorn and gunicorn write timestamps, once a line."""
-    (tmp_path / "log.json").write_text(source("integrations.md", '"gunicorn.access"'), encoding="utf-8")
+    (tmp_path / "log.json").write_text(source("logging.md", '"gunicorn.access"'), encoding="utf-8")
     (tmp_path / "clocks.py").write_text("from flocktime import Clock\n\nclock = Clock()\n", encoding="utf-8")
     program = """
 import json, logging.config

@@ -246,7 +246,7 @@ def test_a_file_without_timestamps(merge: Merge) -> None:
     plain = [*["INFO ready"] * 9, f"INFO GET /events?since={at_us(7)} 200"]
     code, output, errors = merge("--no-prefix", a=[f"{at_us(1)} a"], plain=plain)
     assert (code, output) == (1, text_of([*plain, f"{at_us(1)} a"]))
-    assert errors.startswith("flocktime merge: plain: no line has a timestamp")
+    assert errors.startswith("flocktime merge: plain: no line has a flocktime timestamp")
     assert "stamp_logs(clock, prefix=True)" in errors
 
 
@@ -272,7 +272,7 @@ def test_a_file_that_is_no_text(content: bytes, remedy: str, merge: Merge) -> No
 
 def test_a_missing_file(merge: Merge) -> None:
     """Nothing is printed."""
-    assert merge("absent.log", a=LINES) == (2, b"", "flocktime merge: absent.log: there is no such file or folder\n")
+    assert merge("absent.log", a=LINES) == (2, b"", "flocktime merge: absent.log: no such file or directory\n")
 
 
 @pytest.mark.parametrize("as_text", [str, Timestamp.to_hex])

@@ -23,7 +23,7 @@ _COMPRESSED: Final = {rb"\x1f\x8b": "gzip", rb"BZh[1-9]1AY&SY": "bz2", rb"\xfd7z
 #: The beginning of a file that cannot be read, and the remedy.
 _UNREADABLE: Final = {
     rb"\x28\xb5\x2f\xfd": "it is compressed with Zstandard. Unpack it with 'zstd -d'",
-    rb"PK\x03\x04|7z\xbc\xaf|(?s:.{257})ustar[\0 ]": "it is an archive. Unpack it, and pass the folder",
+    rb"PK\x03\x04|7z\xbc\xaf|(?s:.{257})ustar[\0 ]": "it is an archive. Unpack it, and pass the directory",
     rb"LPKSHHRH": "it is a binary journal. Pass the output of 'journalctl --file FILE'",
     rb"\x7fELF|SQLite format 3\0|\x89PNG|\xff\xd8\xff": "it is a binary file, not a log",
 }

@@ -1,4 +1,4 @@
-"""``flocktime merge LOG...``: print the logs of several services as one, in causal order. ``flocktime._logs`` does the work."""
+"""``flocktime merge LOG...``: combine the logs of several services in causal order, using ``flocktime._logs``."""
 
 from __future__ import annotations
 
@@ -19,15 +19,16 @@ from flocktime.cli.console import CommandError
 from flocktime.cli.platforms import Files
 
 DESCRIPTION: Final = """\
-Print the logs of several services as one, in causal order, with the name of its file before each line. The lines need timestamps
-of flocktime, in text or hexadecimal form: in plain text, JSON or logfmt, also behind the prefixes of Docker, Kubernetes and
-journald. Tracebacks stay with their record. Large logs are sorted in temporary files in TMPDIR. Exit code: 0 if all files were
-merged; 1 if a file has no timestamps or is unreadable; 2 if a file is missing; 3 if the output cannot be written."""
+Combine the logs of several services into one log in causal order, and print it with the file name before each line. The lines
+must contain flocktime timestamps, in text or hexadecimal form. Plain text, JSON and logfmt are supported, including the line
+prefixes of Docker, Kubernetes and journald. A traceback stays with its log record. Large logs are sorted in temporary files in
+TMPDIR. The exit code is 0 if all files were merged, 1 if a file has no timestamps or is unreadable, 2 if a file does not exist,
+and 3 if the output cannot be written."""
 
 STDIN: Final = "-"
 _NO_TIMESTAMPS: Final = (
-    "no line has a timestamp of flocktime, so its lines are printed first. To add timestamps, call "
-    "flocktime.integrations.logging.stamp_logs(clock, prefix=True) in the service, or write the field flocktime in JSON"
+    "no line has a flocktime timestamp, so the lines of this file are printed first. To add timestamps, call "
+    "flocktime.integrations.logging.stamp_logs(clock, prefix=True) in the service, or add a flocktime field to its JSON logs"
 )
 
 
@@ -37,14 +38,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         nargs="*",
         action=Files,
         metavar="LOG",
-        help="a file, also compressed with gzip, bzip2 or xz; a folder of such files; or - for standard input (the default)",
+        help="a log file (plain, gzip, bzip2 or xz), a directory of log files, or - for standard input (the default)",
     )
-    parser.add_argument("--no-prefix", action="store_true", help="leave out the names of the files, for example for jq")
+    parser.add_argument(
+        "--no-prefix", action="store_true", help="omit the file names, for example to pipe JSON into jq"
+    )
 
 
 def run(options: argparse.Namespace) -> int:
     if not options.logs and (sys.stdin is None or sys.stdin.isatty()):
-        raise CommandError("name the logs to merge, for example: flocktime merge orders.log stock.log")
+        raise CommandError(
+            "no logs were given. Pass the files to merge, for example: flocktime merge orders.log stock.log"
+        )
     paths = _files(options.logs or [STDIN])
     prefixes = [b""] * len(paths) if options.no_prefix else _prefixes(paths)
     with Sorter() as sorter:
@@ -71,7 +76,7 @@ def _read(path: str, prefix: bytes, sorter: Sorter) -> str | None:
         return str(problem)
     except OSError as error:
         raise OSError(
-            f"cannot write a temporary file in {gettempdir()}: {error}. Set TMPDIR to a folder with more space"
+            f"cannot write a temporary file in {gettempdir()}: {error}. Set TMPDIR to a directory with more space"
         ) from error
     return _NO_TIMESTAMPS if has_text and not keys.latest else None
 
@@ -91,7 +96,7 @@ def _files(logs: Sequence[str]) -> list[str]:
         if log == STDIN:
             found[log] = log
         elif not Path(log).exists():
-            raise CommandError(f"{log}: there is no such file or folder")
+            raise CommandError(f"{log}: no such file or directory")
         else:
             for path in _below(log) if Path(log).is_dir() else [log]:
                 status = Path(path).stat()
@@ -103,14 +108,14 @@ def _below(folder: str) -> list[str]:
     """The files in a folder and its subfolders, without hidden ones."""
 
     def refuse(error: OSError) -> None:
-        raise CommandError(f"{error.filename}: the folder cannot be read: {error.strerror}")
+        raise CommandError(f"{error.filename}: the directory cannot be read: {error.strerror}")
 
     files = []
     for parent, folders, names in os.walk(folder, onerror=refuse):
         folders[:] = [name for name in folders if not name.startswith(".")]
         files += [str(path) for name in names if not name.startswith(".") and (path := Path(parent, name)).is_file()]
     if not files:
-        raise CommandError(f"{folder}: the folder contains no files")
+        raise CommandError(f"{folder}: the directory contains no files")
     return sorted(files)
 
 

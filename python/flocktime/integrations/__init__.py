@@ -1,4 +1,4 @@
-"""Integrations for messages (``headers``), web servers (``asgi``, ``wsgi``), logs, and the libraries of the same names.
+"""Integrations for message headers (``headers``), web servers (``asgi``, ``wsgi``), logging and third-party libraries.
 
-Each module is imported on request, and may import the library that it is named after.
+Import each module explicitly. A module that is named after a library may need that library to be installed.
 """

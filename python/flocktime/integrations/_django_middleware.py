@@ -24,13 +24,16 @@ if TYPE_CHECKING:
 
 
 class FlocktimeMiddleware:
-    """Merges the timestamp of each request, and adds one to the response. It works under WSGI, ASGI and the test client.
+    """Django middleware that merges the timestamp of each request, and timestamps the response.
 
-    Make it the first entry of ``MIDDLEWARE``. The setting ``FLOCKTIME_CLOCK`` is the dotted path of your clock or flock, or the
-    object itself. Views find the result in ``request.META["flocktime.received"]``, a ``Received``.
+    Make it the first entry of ``MIDDLEWARE``, and set ``FLOCKTIME_CLOCK`` to your clock or flock, or to its dotted path. It works
+    under WSGI, under ASGI and with the test client.
 
-    A missing, malformed or refused header does not change how the request is handled. While the clock can issue no timestamps
-    (``LeaseExpired``, ``NotReady``), requests are answered with status 503 and ``Retry-After``.
+    In a view, ``request.META["flocktime.received"]`` is the ``Received`` object of the request. A missing, malformed or rejected
+    header never fails a request.
+
+    While the clock cannot issue timestamps (``LeaseExpired``, ``NotReady``), the middleware responds with status 503 and
+    ``Retry-After``, without calling the application.
 
     Raises:
         ImproperlyConfigured: ``FLOCKTIME_CLOCK`` is missing, or is neither a clock nor a flock.

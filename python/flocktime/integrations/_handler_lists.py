@@ -21,7 +21,7 @@ def checked_handlers(handlers: Iterable[Any]) -> list[logging.Handler]:
     for handler in found:
         if not isinstance(handler, logging.Handler):
             raise TypeError(
-                f"handlers must be logging.Handler objects, not {type(handler).__name__}. Only dictConfig can pass names"
+                f"handlers must be logging.Handler objects, not {type(handler).__name__}. Names work only in dictConfig"
             )
     return found
 

@@ -1,4 +1,4 @@
-"""Celery: ``connect(clock)`` adds a timestamp to each task that is sent, and to each result, and merges them."""
+"""Timestamps on Celery tasks and their results. Call ``connect(clock)`` to enable them."""
 
 from __future__ import annotations
 
@@ -17,18 +17,19 @@ __all__ = ["connect"]
 
 
 def connect(clock: Clock | Flock) -> None:
-    """Send timestamps with the tasks of all Celery applications of this process.
+    """Send and merge timestamps with the tasks and results of all Celery applications in this process.
 
-    Call it once where the application is defined, so that workers and processes that send tasks both do. Timestamps that
-    a task issues are then greater than those that were issued before it was sent. Retries and chains are sent anew.
+    Call it once, in the module that defines the application, so that it runs both in the workers and in the processes that send
+    tasks. A task's timestamps are then greater than all timestamps that the sender issued before sending the task. Each retry and
+    each step of a chain is sent with a new timestamp.
 
-    Results carry a timestamp too. So a caller that fetches a result, and the callback of a chord, come after the tasks
-    that they have waited for. ``docs/deployment.md`` says which result backends store the timestamp.
+    Results also carry a timestamp, so a caller that fetches a result, or the callback of a chord, is ordered after the tasks that
+    it waited for. ``docs/integrations-reference.md`` lists the result backends that store the timestamp.
 
-    If the clock cannot issue a timestamp, Celery logs the error, and the task is sent or runs nevertheless.
+    If the clock cannot issue a timestamp, Celery logs the error, and still sends or runs the task.
 
     Args:
-        clock: the clock of this process, or its flock. The processes of the prefork pool inherit it.
+        clock: the clock of this process, or its flock. The processes of a prefork pool inherit it.
 
     >>> from flocktime import Clock
     >>> connect(Clock(name="orders"))

@@ -1,4 +1,4 @@
-"""Metrics of a clock, its host page and its flock for Prometheus."""
+"""Prometheus metrics for a clock, its host page and its flock."""
 
 from __future__ import annotations
 
@@ -38,9 +38,9 @@ _PARTITIONS: Final = (
 
 
 class FlocktimeCollector(Collector):
-    """Reads the metrics of the clock of this process at each scrape.
+    """A Prometheus collector that reads the metrics of this process's clock at each scrape.
 
-    ``prometheus_client`` does not ask collectors in its multi-process mode: use ``record`` there.
+    ``prometheus_client`` ignores collectors in multiprocess mode. In that mode, use ``record`` instead.
 
     Args:
         clock: the clock of this process, or its flock.
@@ -56,7 +56,7 @@ class FlocktimeCollector(Collector):
         self._clock, self._flock = clock_and_flock(clock)
 
     def collect(self) -> Iterator[CounterMetricFamily | GaugeMetricFamily]:
-        """Yield each metric with its present values."""
+        """Yield each metric with its current values."""
         for metric, values in _read(self._clock, None if self._flock is None else self._flock.status()):
             family = CounterMetricFamily if metric.is_counter else GaugeMetricFamily
             found = family(metric.name, metric.help, labels=_labels(metric))
@@ -66,18 +66,20 @@ class FlocktimeCollector(Collector):
 
 
 def record(clock: Clock, *, every: float = 5.0) -> None:
-    """Record the metrics of a worker's clock for the multi-process mode of ``prometheus_client``.
+    """Start recording the metrics of a worker's clock, for the multiprocess mode of ``prometheus_client``.
 
-    A thread writes them to ``PROMETHEUS_MULTIPROC_DIR``, from which any worker can serve them. A counter is the sum of
-    all workers, a gauge the maximum. Call this once in each worker, after the fork. Empty the directory before the
-    service starts, because it may contain the metrics of workers that were killed.
+    A background thread writes the metrics to ``PROMETHEUS_MULTIPROC_DIR``, from which any worker can serve them. Counters are
+    summed over all workers, and gauges show the maximum.
+
+    Call this function once in each worker, after the fork. Empty the directory before the service starts, because it may still
+    contain the metrics of killed workers.
 
     Args:
         clock: the clock of this process.
-        every: seconds between updates, 0.01 to 3,600.
+        every: the interval between updates, from 0.01 to 3,600 seconds.
 
     Raises:
-        ValueError: ``every`` is out of range, or the default registry has these metrics already.
+        ValueError: ``every`` is out of range, or the default registry already contains these metrics.
 
     >>> record(Clock(name="orders"))
     """
