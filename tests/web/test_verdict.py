@@ -51,19 +51,19 @@ def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
         (
             verdict(TOGETHER, GOOD, AHEAD, GOOD),
             *("wrong", "*payments:1* is 1 h ahead. The other 3 agree.", f"{IN_QUORUM} They outvote payments:1."),
-            "Set the clock of its host right, then restart its services.",
+            "Correct the clock of its host, then restart its services.",
         ),
         (
             verdict(TOGETHER, GOOD, WRONG_OS, GOOD),
             *("wrong", "The OS clock of *payments:1* is 1 h behind. The other 3 agree."),
             "Its timestamps follow the flock, but other programs on that host use the wrong time.",
-            "Set the clock of its host right.",
+            "Correct the clock of its host.",
         ),
         (
             verdict(TOGETHER, *[AHEAD] * 4, *[GOOD] * 5),
             *("wrong", "4 clocks are wrong: *payments:1, payments:1, payments:1 and 1 more*. The other 6 agree."),
             f"{IN_QUORUM} They outvote the wrong ones.",
-            "Set the clocks of their hosts right, then restart their services.",
+            "Correct the clocks of their hosts, then restart their services.",
         ),
         (
             verdict(
@@ -71,23 +71,23 @@ def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
             ),
             *("wrong", "This clock, *gateway*, is 1 h ahead. The other 3 agree."),
             "They are within 1 µs of each other, measured to ±5 µs. They outvote this clock.",
-            "Set the clock of this host right, then restart its services.",
+            "Correct the clock of this host, then restart its services.",
         ),
         (
             verdict(TOGETHER, GOOD, GOOD, GOOD, suspects_itself=True, os_offset_us=HOUR_US),
             *("wrong", "The OS clock of *gateway* is 1 h ahead. The other 3 agree."),
             "Its timestamps follow the flock, but other programs on that host use the wrong time.",
-            "Set the clock of this host right.",
+            "Correct the clock of this host.",
         ),
         (
             verdict(replace(ALONE, name="gateway"), SILENT),
             *("unknown", "This clock, *gateway*, hears no other.", "It follows its OS clock."),
-            "Check that other members run, their addresses, firewalls and keys.",
+            "Check that other members are running, and check addresses, firewalls and keys.",
         ),
         (
             verdict(replace(ALONE, name="gateway", state="monitoring"), SILENT),
             *("unknown", "This clock, *gateway*, hears no other.", "It follows its OS clock."),
-            "Check that other members run, their addresses, firewalls and keys.",
+            "Check that other members are running, and check addresses, firewalls and keys.",
         ),
         (
             verdict(TOGETHER, SILENT, state="alone", voters=0, io={"datagrams_sent": 9}),
@@ -97,22 +97,26 @@ def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
         (
             verdict(TOGETHER, AHEAD, state="undecided"),
             *("unknown", "The clocks are 1 h apart, and it is undecided which are right.", "Too few votes agree."),
-            "Compare them with another clock and set the wrong ones right. A member that hears three others decides.",
+            "Compare them with an independent clock and correct the wrong ones. To decide, a member needs three peers.",
         ),
         (
             verdict(replace(ALONE, name="gateway", state="monitoring"), *[replace(NEW, offset_us=-HOUR_US)] * 3),
             *("unknown", "The clocks are 1 h apart."),
-            "Too few members have a vote to tell which are right. Those that only monitor have none.",
+            "Too few members vote to tell which clocks are right. Monitoring members do not vote.",
             "Run at least three members that synchronise their clocks.",
         ),
         (
             verdict(TOGETHER, GOOD, state="failed", io={"failure": "socket closed"}),
-            *("wrong", "This member, *gateway*, has stopped.", "The reason: socket closed. Its clock continues alone."),
+            *(
+                "wrong",
+                "This member, *gateway*, has stopped.",
+                "The reason: socket closed. Its clock is no longer synchronised.",
+            ),
             "Restart its process.",
         ),
         (
             verdict(TOGETHER, state="detached"),
-            *("wrong", "This member, *gateway*, has stopped.", "This process was forked from that of the member."),
+            *("wrong", "This member, *gateway*, has stopped.", "This process is a fork of the member's process."),
             "Create the flock after the fork.",
         ),
     ],

@@ -17,9 +17,9 @@ from flocktime.flock import Flock, FlockStatus, JointStep
 from flocktime.flock.problems import distance_text, problems, span
 
 DESCRIPTION = """\
-Move the time of a running flock to its reference: UTC according to the anchors, or else most OS clocks. All members step at
-the same instant, without an outage. A step back also begins a new epoch, so that timestamps keep ascending. Without --yes, the
-command only shows what it would do. Exit code: 0 if the flock is at its reference or can be moved there; 1 if not."""
+Step a running flock to its reference, which is UTC according to the anchors, or else the time of most OS clocks. All members
+step at the same instant, without downtime. A step back also starts a new epoch, so that timestamps keep increasing. Without
+--yes, this is a dry run. The exit code is 0 if the flock is at its reference or can be moved there, and 1 otherwise."""
 
 #: The command listens for so many rounds, in which it asks each of its partners three times.
 _LISTENING_ROUNDS: Final = 12
@@ -34,21 +34,21 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         action="append",
         default=[],
         metavar="HOST:PORT",
-        help="a member, or a name with the addresses of several; may be repeated. Give at least three members",
+        help="address of a member, or a host name that resolves to several; may be repeated. Give at least three members",
     )
-    add("--peers-file", type=Path, metavar="PATH", help="members, one per line")
+    add("--peers-file", type=Path, metavar="PATH", help="file with the addresses of members, one per line")
     keys = parser.add_mutually_exclusive_group()
-    keys.add_argument("--key-file", type=Path, metavar="PATH", help="the cluster keys, one per line")
-    keys.add_argument("--key-env", metavar="NAME", help="environment variable with the cluster keys, instead of a file")
-    add("--listen", default="0.0.0.0:0", metavar="HOST:PORT", help="UDP address of this command (default: 0.0.0.0:0)")
+    keys.add_argument("--key-file", type=Path, metavar="PATH", help="file with the cluster keys, one per line")
+    keys.add_argument("--key-env", metavar="NAME", help="read the cluster keys from this environment variable")
+    add("--listen", default="0.0.0.0:0", metavar="HOST:PORT", help="UDP address to listen on (default: 0.0.0.0:0)")
     add(
         "--round",
         type=number(0.01, 3600),
         default=1.0,
         metavar="SECONDS",
-        help="time between the rounds of the members (default: 1)",
+        help="time between polling rounds, as configured on the members (default: 1)",
     )
-    add("--yes", action="store_true", help="make the step, which cannot be undone without another step")
+    add("--yes", action="store_true", help="really make the step; only another step can undo it")
 
 
 def run(options: argparse.Namespace) -> int:
@@ -61,7 +61,7 @@ def run(options: argparse.Namespace) -> int:
             _say(*_findings(status))
             step = flock.move_to_reference(dry_run=True)
             if step is None:
-                _say("Nothing to do: the flock slews over this distance by itself.")
+                _say("Nothing to do: the flock corrects an offset this small by itself.")
                 return 0
             _say(_effect(step))
             if not options.yes:

@@ -27,9 +27,10 @@ MAX_BYTES: Final = 8 * 1024 * 1024
 TIMEOUT_S: Final = 5.0
 
 DESCRIPTION = """\
-Ask a node for its status, at the address that flocktime node --status serves. Exit code: 0 if the node is synchronised,
-or if it only monitors (--no-steer) and its clock is within the drift limit of the flock; 1 if not; 2 if it cannot be
-reached; 3 if nothing is known about the node: wrong usage, no DNS, a missing package, or another service answers."""
+Show the status of a running flocktime node, using the address that you gave to its --status option. The exit code is 0 if
+the node is synchronised, or if it only monitors (--no-steer) and its clock is within the drift limit of the flock. It is 1
+if the node is not synchronised, and 2 if the node is unreachable. It is 3 if the check itself failed: wrong usage, a DNS
+failure, a missing package, or another service at that address."""
 
 
 class NoStatus(Exception):
@@ -56,16 +57,18 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
         "address", metavar="ADDRESS", type=parse_address, help="HOST:PORT, or the PORT of a node on this machine"
     )
-    parser.add_argument("--json", action="store_true", help="print JSON, with --watch one object per line")
+    parser.add_argument("--json", action="store_true", help="print JSON (with --watch, one object per line)")
     parser.add_argument(
         "--max-distance",
         type=number(0, 1e10),
         metavar="SECONDS",
-        help="also exit with 1 if the flock's time is farther than this from its reference. All members then fail together, so "
-        "use it for alerts, and not for health checks",
+        help="also exit with 1 if the whole flock is further than this from real time. All members then fail at once, so "
+        "use this for alerts, not for health checks",
     )
     parser.add_argument(
-        "--watch", action="store_true", help="repeat every second until interrupted; exit code of the latest answer"
+        "--watch",
+        action="store_true",
+        help="refresh every second until interrupted, then exit with the code of the last check",
     )
 
 
@@ -131,7 +134,7 @@ def ask(address: Address) -> tuple[dict[str, Any], FlockStatus]:
         kind = NoStatus if isinstance(error, socket.gaierror) or error.errno in _LOCAL else Unreachable
         hint = ""
         if isinstance(error, ConnectionRefusedError):
-            hint = ". No node with this --status address is running. Give that address, not the one of --listen"
+            hint = ". No node with this --status address is running. Use the node's --status address, not its --listen address"
         raise kind(f"{address} cannot be reached: {clean(reason)}{hint}") from None
     except http.client.HTTPException as error:
         reason = clean(str(error)[:80]) or type(error).__name__  # may contain whatever was received

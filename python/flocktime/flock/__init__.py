@@ -1,4 +1,4 @@
-"""A flock: processes that synchronise their clocks by asking a few peers for their time."""
+"""Peer-to-peer clock synchronisation. A flock is a group of processes that synchronise their clocks with each other."""
 
 from flocktime._backend import correction
 from flocktime._common.corrections import Correction

@@ -59,11 +59,11 @@ def _refusal(reason: str, status: FlockStatus) -> str:
     if reason == "silent_members":
         return (
             "more than a third of the listed members are silent, so only a part of the flock would move. "
-            "Repair the network, or remove members that are gone from the peers"
+            "Repair the network, or remove decommissioned members from the peer lists"
         )
     if reason == "unclear" and status.reference is not None:
         return (
-            f"only {status.reference.agreeing} of {status.reference.clocks} OS clocks agree, and it takes three fifths. "
-            "Set the clocks of the hosts right first"
+            f"only {status.reference.agreeing} of {status.reference.clocks} OS clocks agree, but three fifths must. "
+            "Correct the clocks of the hosts first"
         )
     return f"this member is {status.state}, with {status.voters} voters. Wait until it is synchronised"

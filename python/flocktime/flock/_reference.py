@@ -11,27 +11,33 @@ FAR_US: Final = 256_000.0
 
 @dataclass(frozen=True, slots=True)
 class ReferenceStatus:
-    """What a member knows about its reference. ``FlockStatus.reference_us`` is the distance to the reference.
+    """A member's view of its reference, which is the real time that the flock follows.
+
+    The distance to the reference is in ``FlockStatus.reference_us``.
 
     Attributes:
-        anchors: ``"followed"``: the anchors' estimate of UTC is the reference. Otherwise the OS clocks are, because anchors
-            are ``"absent"``, ``"contradictory"`` (their error bounds do not overlap) or ``"outvoted"`` (by OS clocks that a
-            time service keeps).
-        os_median_us: the median of the OS clocks minus the flock's time, microseconds.
-        clocks: the number of OS clocks that this member hears, its own included. Members on one host share a clock.
-        agreeing: how many of them are within 256 ms of the median.
-        confirming: how many members' OS clocks are within 128 ms of the flock's time, or within half the distance to
-            most OS clocks. The anchors' estimate counts as one more. One such clock forbids an automatic step.
-        hold: why this member does not follow the reference; ``None`` if it does. ``"unsteady"``: the reference is far, and
-            has been there for less than 60 rounds; ``"cut"``: the member has lately lost many peers; ``"minority"``: they
-            are still missing, and the reference is far; ``"anchors_lost"``: the OS clocks are no
-            replacement for the anchors that the flock followed within the last day; ``"implausible"``: the reference is more
-            than a week away.
-        older_members: whether members of an earlier version take part. The flock then slews by at most 25 ppm, and does not step.
-        rounds_until_step: in how many rounds this member proposes a step forward; ``None`` unless it is waiting for that.
+        anchors: ``"followed"`` if the reference is the anchors' estimate of UTC. Otherwise the reference is the OS clocks,
+            because the anchors are ``"absent"``, ``"contradictory"`` (their error bounds do not overlap) or ``"outvoted"`` (by
+            OS clocks that a time service keeps close together).
+        os_median_us: the median of the OS clocks minus the flock's time, in microseconds.
+        clocks: the number of OS clocks that this member knows, including its own. Members on one host count as one clock.
+        agreeing: the number of those clocks that are within 256 ms of the median.
+        confirming: the number of members whose OS clock confirms the flock's time: it is within 128 ms of that time, or within
+            half the distance to most OS clocks. The anchors' estimate counts as one more clock. A single confirming clock
+            prevents an automatic step.
+        hold: why this member is not following the reference, or ``None`` if it is.
+
+            - ``"unsteady"``: the reference moved far away less than 60 rounds ago.
+            - ``"cut"``: the member recently lost many peers.
+            - ``"minority"``: those peers are still missing, and the reference is far away.
+            - ``"anchors_lost"``: the flock lost its anchors within the last day, and the OS clocks are far away or disagree.
+            - ``"implausible"``: the reference is more than a week away.
+
+        older_members: whether some members run an earlier version. The flock then slews by at most 25 ppm, and does not step.
+        rounds_until_step: the rounds left until this member proposes a step forward, or ``None`` if it is not waiting to do so.
 
     >>> from flocktime import Flock
-    >>> with Flock(name="billing") as flock:  # a member without peers has no flock to compare
+    >>> with Flock(name="billing") as flock:  # a member without peers has no reference
     ...     print(flock.status().reference)
     None
     """
@@ -51,10 +57,10 @@ class JointStep:
     """A step of the flock's time that all members make at the same instant.
 
     Attributes:
-        at_us: the flock's time just before the step, microseconds since 1970.
-        by_us: the size of the step, microseconds. A step back is negative.
-        is_ordered: whether an operator has ordered it. Otherwise the flock has decided on it.
-        is_agreed: whether more than two thirds of the members announce it.
+        at_us: the flock's time just before the step, in microseconds since 1970.
+        by_us: the size of the step, in microseconds. It is negative for a step back.
+        is_ordered: ``True`` if an operator requested the step, ``False`` if it is automatic.
+        is_agreed: whether more than two thirds of the members have announced the step.
 
     >>> JointStep(at_us=1_795_399_074_000_000, by_us=-3_000_000, is_ordered=True).begins_epoch
     True
@@ -67,5 +73,5 @@ class JointStep:
 
     @property
     def begins_epoch(self) -> bool:
-        """Whether the step begins a new epoch. A step back does, so that timestamps keep ascending."""
+        """Whether the step starts a new epoch. Every step back does, so that timestamps keep increasing."""
         return self.by_us < 0

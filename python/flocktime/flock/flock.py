@@ -30,60 +30,63 @@ _NO_SOCKET = "peers cannot be given without listen: there is no socket to send r
 
 
 class Flock(Single):
-    """This process as a member of a flock: a group of processes that synchronise their clocks.
+    """A member of a flock, which is a group of processes that synchronise their clocks without a time server.
 
-    ``flock.clock`` is a ``Clock`` that follows the flock. A background thread, which needs no interpreter lock, asks
-    four random peers for their time once a second and steers the clock. The traffic of a member does not grow with the
-    flock. Any thread may call any method. Close the flock at the end, or use it as a context manager (``with`` or
-    ``async with``).
+    ``flock.clock`` is a ``Clock`` that follows the flock's time. Once per round (a second by default), a background thread asks
+    four random peers for their time and corrects the clock. The thread does not need the GIL, and its traffic does not grow with
+    the flock. All methods are thread-safe. Call ``close`` when you are done, or use ``with`` or ``async with``.
 
-    Problems, such as peers that do not answer or whose clocks are wrong, are logged to the logger ``flocktime``.
-
-    Until the first synchronisation, timestamps follow the OS clock. Afterwards they follow the flock, and the drift
-    limit for received timestamps falls to ``min_drift``. The flock as a whole follows its reference: UTC according to the
-    anchors, or else the OS clocks of most hosts.
+    Until the first synchronisation, timestamps follow the OS clock. After that they follow the flock, and the drift limit (the
+    maximum offset of a received timestamp) drops to ``min_drift``. The whole flock follows its *reference*: UTC as reported by
+    its anchors (reference clocks), or else the OS clocks of most hosts. Problems, such as unreachable peers and wrong clocks, are
+    logged as warnings to the logger ``flocktime``.
 
     Args:
-        listen: UDP address ``"host:port"``, IPv6 in brackets; port 0: any free port. ``None``: no socket; see
-            ``header``.
-        peers: addresses of other members, ``"host:port"``: at most 4,096, of which 256 may be host names. A name may
-            have many addresses and is resolved every ``resolve_every`` seconds. Or a callable that returns such a list;
-            it is called at once, and then every ``resolve_every`` seconds in its own thread. Needs ``listen``. Each member
-            must hear three others to outvote a wrong clock: those in its list, and those that have it in theirs.
-        key: the cluster key from ``flocktime key new``, or several keys: the first signs, all verify. Without a key,
-            every process that can reach the socket can influence the clock; use that on a trusted network only.
-        steer: ``False``: measure and report, but never steer; for hosts that another service synchronises.
-        name: the member's name, which has one vote. It must be unique in the flock and the same after a restart.
-            ``None``: host name and address; with port 0 or without a socket that is a new name after each start.
-        node, on_drift, last, epoch: as for ``Clock``.
-        max_drift: as for ``Clock``, 0.001 to 86,400 seconds. Members farther apart than this do not synchronise without
-            a quorum.
-        min_drift: the drift limit after synchronisation, 0.005 to 86,400 seconds. The limit is larger if ten times this member's
-            error bound is, or if the flock is late; but never above ``max_drift``. The default accepts hosts outside the flock
-            that have ordinary NTP.
-        auto_step: whether this member supports a step forward when the flock is far behind its reference. ``False``: give that
-            to all members, and the flock only slews until you call ``move_to_reference``.
-        until_ready: before the first synchronisation timestamps follow the OS clock (``"os"``), or ``now()`` raises
-            ``NotReady`` (``"raise"``).
-        anchor: whether this host's OS clock counts as UTC. ``None``: while a time service states its error;
-            ``False``: never; ``True``: always, with an error bound of 1 ms; a number: the same with this
-            bound, at most 1 second.
-        source: a ``SkewedSource`` instead of the OS clock, for tests and demonstrations.
-        page: the file of a host page. ``flock.clock`` is then the clock that all processes of the host share (see
-            ``Clock.open``), and this member publishes the flock's time to them. Only one member per page may. After a
-            member that was killed, the next one waits for five rounds. Not with ``steer=False``.
-        fanout: peers asked per round, 0 to 256.
-        round: seconds between rounds, 0.001 to 3,600; the same for all members.
-        resolve_every: seconds between updates of ``peers``, 0.01 to 86,400. They come sooner while there are too few peers.
+        listen: the UDP address, as ``"host:port"`` with IPv6 in brackets. Port 0 picks a free port. With ``None``, no socket is
+            opened, and the member synchronises through message headers (see ``header``).
+        peers: the ``"host:port"`` addresses of other members, or a callable that returns them. Requires ``listen``. At most
+            4,096 entries are allowed, of which 256 may be host names. A host name may resolve to many addresses. A callable is
+            called immediately, and then periodically in its own thread. To outvote a wrong clock, each member must be in
+            contact with three others: members that it lists, or members that list it.
+        key: the cluster key from ``flocktime key new``, or a list of keys. The first key signs packets, and all keys are
+            accepted. Without a key, anyone who can reach the socket can influence the clock.
+        steer: pass ``False`` to measure and report without correcting the clock, on hosts that NTP or PTP synchronises.
+        name: the member's name. Each name has one vote, so it must be unique in the flock and stable across restarts. The
+            default is the host name and address. With port 0 or without a socket, that default changes at every start.
+        node: the node id, as for ``Clock``.
+        max_drift: the drift limit before synchronisation, 0.001 to 86,400 seconds. Members that are further apart than this
+            need a quorum to synchronise.
+        on_drift: what to do with a timestamp beyond the drift limit, as for ``Clock``.
+        last: a timestamp that all new timestamps must exceed, as for ``Clock``.
+        epoch: the epoch to start in, as for ``Clock``.
+        until_ready: what ``now()`` does before the first synchronisation: follow the OS clock (``"os"``), or raise ``NotReady``
+            (``"raise"``).
+        anchor: whether this host's OS clock is trusted as UTC. ``None`` trusts it while a time service reports its error bound.
+            ``False`` never trusts it. ``True`` always trusts it, with an error bound of 1 ms. A number does the same with that
+            bound, in seconds up to 1.
+        source: a ``SkewedSource`` that replaces the OS clock, for tests and demonstrations.
+        page: the path of a host page (see ``Clock.open``). The member publishes the flock's time to all processes that share
+            the page, and ``flock.clock`` is the shared clock. Only one member can publish to a page. If the previous publisher
+            was killed, the constructor waits five rounds. Cannot be combined with ``steer=False``.
+        fanout: the number of peers to ask per round, 0 to 256.
+        round: the seconds between rounds, 0.001 to 3,600. All members must use the same value.
+        resolve_every: the seconds between DNS lookups or calls of ``peers``, 0.01 to 86,400. The member retries sooner while it
+            has too few peers.
+        min_drift: the drift limit after synchronisation, 0.005 to 86,400 seconds. The limit rises, up to ``max_drift``, if ten
+            times this member's error bound is larger or if the flock is behind its reference. The default is large enough for
+            senders outside the flock that use ordinary NTP.
+        auto_step: whether this member agrees to an automatic step forward when the flock is far behind its reference. If you
+            pass ``False`` to all members, the flock only slews until you call ``move_to_reference``.
 
     Raises:
-        CompiledBackendRequired: the pure-Python backend has no flocks.
+        CompiledBackendRequired: the pure-Python backend is in use.
         InvalidKey: a key is invalid.
-        FlockError: the address cannot be used.
-        PageError: the page cannot be used, or another member publishes there.
-        ValueError, TypeError: another argument has an invalid value or type, or the first call of ``peers`` fails.
+        FlockError: the socket cannot be bound to ``listen``.
+        PageError: the host page cannot be opened, or another member already publishes to it.
+        ValueError: another argument has an invalid value, or the first call of ``peers`` failed.
+        TypeError: an argument has the wrong type.
 
-    >>> with Flock("127.0.0.1:0", name="billing") as flock:  # in a service also peers=["flock.internal:7700"]
+    >>> with Flock("127.0.0.1:0", name="billing") as flock:  # in a service, also pass peers=["flock.internal:7700"]
     ...     timestamp = flock.clock.now()
     ...     flock.status().state
     'alone'
@@ -174,11 +177,11 @@ class Flock(Single):
 
     @property
     def clock(self) -> Clock:
-        """The clock that follows this flock: always the same object, usable from any thread.
+        """The clock that follows this flock. It is always the same object, and is thread-safe.
 
-        After ``close`` it runs on at the latest rate. In a forked child it follows the OS clock. A clock on a host page
-        follows what is published there. After ``close`` it continues the flock's time, and returns to the OS clock
-        after a minute if both agree.
+        After ``close``, the clock keeps running at the last known rate. In a forked child, it follows the OS clock.
+        With ``page``, the clock follows whatever is published on the host page. After ``close``, such a clock continues from the
+        flock's time, and returns to the OS clock after a minute if the two agree.
         """
         return self._clock
 
@@ -189,39 +192,40 @@ class Flock(Single):
 
     @property
     def address(self) -> str | None:
-        """The address of the socket, with the port that was bound; ``None`` without a socket."""
+        """The socket's address, with the port that was actually bound, or ``None`` if there is no socket."""
         return self._member.address
 
     @property
     def state(self) -> FlockState:
-        """The current state; see ``FlockStatus.state``."""
+        """The member's current state. ``FlockStatus`` lists the possible values."""
         return self.status().state
 
     def ready(self, timeout: float | timedelta | None = None) -> None:
-        """Wait until this member is synchronised.
+        """Block until this member is synchronised.
 
         Args:
-            timeout: seconds; ``None``: no limit.
+            timeout: the longest time to wait, in seconds or as a ``timedelta``. ``None`` waits indefinitely.
 
         Raises:
-            NotReady: the timeout passed, or this member will never be synchronised: it only monitors, is closed, or is
-                the copy in a forked child. The message explains its state.
+            NotReady: the timeout expired, or this member can never synchronise because it has ``steer=False``, is closed, or was
+                inherited through a fork. The message describes the member's state.
         """
         ReadyWait(self._member, self.status, steers=self._steer, timeout=timeout).wait()
 
     async def wait_ready(self, timeout: float | timedelta | None = None) -> None:
-        """``ready`` for coroutines: the event loop goes on, and the wait can be cancelled."""
+        """Wait like ``ready``, but without blocking the event loop. The wait can be cancelled."""
         await ReadyWait(self._member, self.status, steers=self._steer, timeout=timeout).wait_async()
 
     def status(self) -> FlockStatus:
-        """The current status of this member and its peers. Takes some microseconds."""
+        """Return a snapshot of the status of this member and its peers. The call takes a few microseconds."""
         error = None if self._lookup is None else self._lookup.error
         return read_status(self._member, self._name, self._clock, float(self._max_drift_us), error)
 
     def metrics(self) -> dict[str, float]:
-        """The metrics of this member and its clock, by name and label, for any metrics system.
+        """Return the metrics of this member and its clock, for any metrics system.
 
-        Unknown values are left out. ``flocktime.integrations.prometheus`` has the same for Prometheus.
+        The keys are series names in Prometheus notation. Metrics whose value is unknown are omitted. For Prometheus itself, use
+        ``flocktime.integrations.prometheus``.
 
         >>> with Flock("127.0.0.1:0", name="billing") as flock:
         ...     flock.metrics()['flocktime_state{state="alone"}']
@@ -231,14 +235,19 @@ class Flock(Single):
         return {series(metric, label): value for metric, values in found for label, value in values.items()}
 
     def on_state(self, callback: Callable[[StateChange], object]) -> Callable[[StateChange], object]:
-        """Call ``callback`` with the current state, and then with each change.
+        """Register a callback for changes of this member's state, or of the set of peers with a wrong clock.
 
-        A change concerns the state or the peers that are considered wrong. Each callback has its own thread: a slow one
-        delays only its own calls. Exceptions go to ``threading.excepthook``. Returns the callback, so that this method
-        can be a decorator.
+        The callback is first called with the current state. Each callback runs in its own thread, so a slow callback does not
+        delay the others. Its exceptions are passed to ``threading.excepthook``.
+
+        Args:
+            callback: a function that takes a ``StateChange``.
+
+        Returns:
+            The callback, so that you can use this method as a decorator.
 
         Raises:
-            FlockError: this is the copy in a forked child.
+            FlockError: the flock was inherited through a fork.
             TypeError: ``callback`` is not callable.
         """
         if not callable(callback):
@@ -247,13 +256,15 @@ class Flock(Single):
         return callback
 
     def set_peers(self, peers: Iterable[str]) -> None:
-        """Replace the addresses of other members.
+        """Replace the list of peers. If the call raises, the old list stays in effect.
+
+        Args:
+            peers: the ``"host:port"`` addresses of other members. The member ignores its own address.
 
         Raises:
-            ValueError, TypeError: an address is invalid, there are too many, or this member has no socket. Nothing has
-                changed.
-            FlockError: ``peers`` is a callable, which would replace these; or the flock is closed, has failed, or is
-                the copy in a forked child.
+            ValueError: an address is invalid, there are too many addresses, or this member has no socket.
+            TypeError: ``peers`` is not an iterable of strings.
+            FlockError: the flock gets its peers from a callable, is closed, has failed, or was inherited through a fork.
         """
         if self._lookup is not None:
             raise FlockError("set_peers cannot be used when peers is a callable: its next result would replace these")
@@ -263,116 +274,138 @@ class Flock(Single):
         self._member.set_peers(names)
 
     def rotate(self, key: Keys) -> None:
-        """Replace the keys: the first signs, all verify.
+        """Replace the cluster keys. If the call raises, the old keys stay in effect.
 
-        To rotate without interruption, give every member (old, new), then every member (new, old), then every member
-        the new key.
+        To rotate a key without downtime, pass ``(old, new)`` on every member, then ``(new, old)``, and finally only ``new``.
+
+        Args:
+            key: a key or a list of keys. The first key signs packets, and all keys are accepted.
 
         Raises:
-            InvalidKey: a key is invalid, or there is none: authentication cannot be turned off. Nothing has changed.
-            FlockError: as ``header``.
-            TypeError: neither text nor a list.
+            InvalidKey: a key is invalid, or no key was given. Authentication cannot be turned off.
+            FlockError: the flock is closed, has failed, or was inherited through a fork.
+            TypeError: ``key`` is not a string, list or tuple.
         """
         self._member.rotate(decoded_keys(key))
 
     def header(self, to: str) -> str:
-        """A header for a message to another member: a packet with a new timestamp, as ASCII text.
-
-        The text has 224 characters, or 246 while this member announces a joint step.
+        """Create the header for a message to another member, which passes it to ``receive``.
 
         Args:
-            to: a name for the receiver, 1 to 255 bytes of UTF-8; always the same name for the same process.
+            to: a name for the receiver, 1 to 255 bytes of UTF-8. Always use the same name for the same process.
+
+        Returns:
+            A flock packet with a new timestamp, as 224 ASCII characters, or 246 while this member announces a joint step.
 
         Raises:
-            HeaderError: the name is empty or too long.
-            FlockError: the flock is closed, has failed, or is the copy in a forked child.
-            TypeError: the name is not text.
+            HeaderError: ``to`` is empty or too long.
+            FlockError: the flock is closed, has failed, or was inherited through a fork.
+            TypeError: ``to`` is not a string.
         """
         if not (isinstance(to, str) and to.isascii()):
             text("to", checked_str("to", to))
         return self._member.header(to)
 
     def receive(self, header: str | bytes) -> Timestamp:
-        """Accept the header of a message, merge its timestamp into the clock, and return the timestamp of the receipt.
+        """Verify the header of an incoming message, and merge its timestamp into the clock.
 
-        Call it as soon as the message arrives: time that passes before counts as network delay.
+        Call this as soon as the message arrives, because any time before the call is measured as network latency.
+
+        Args:
+            header: the result of the sender's ``header`` or ``reply``.
+
+        Returns:
+            The timestamp of the receive event.
 
         Raises:
-            HeaderError: the header is invalid, or was received before.
-            TimestampRefused: the clock refuses the timestamp and is unchanged.
-            FlockError: as ``header``.
+            HeaderError: the header is invalid, or is a replay.
+            TimestampRefused: the clock rejected the timestamp. The clock is unchanged.
+            FlockError: the flock is closed, has failed, or was inherited through a fork.
             TypeError: the header is neither ``str`` nor ``bytes``.
         """
         remote, trusted = self.accept_header(header)
         return self._clock.update(remote, trusted=trusted)
 
     def accept_header(self, header: str | bytes) -> tuple[Timestamp, bool]:
-        """Accept the header of a message without merging its timestamp.
+        """Verify the header of an incoming message like ``receive``, but do not merge its timestamp.
 
         Returns:
-            The timestamp of the sender, and whether the header was signed with the cluster key. To merge it, call
-            ``flock.clock.update(timestamp, trusted=trusted)``.
+            ``(timestamp, trusted)``: the sender's timestamp, and whether the header was signed with the cluster key. To merge the
+            timestamp later, call ``flock.clock.update(timestamp, trusted=trusted)``.
 
         Raises:
-            HeaderError, FlockError, TypeError: as ``receive``.
+            HeaderError: the header is invalid, or is a replay.
+            FlockError: the flock is closed, has failed, or was inherited through a fork.
+            TypeError: the header is neither ``str`` nor ``bytes``.
         """
         return self._member.accept_header(_ascii(header))
 
     def reply(self, header: str | bytes) -> str:
-        """The header for the reply to a message whose header was accepted. Call it as late as possible.
+        """Create the header for a response. Call this just before you send the response.
+
+        Args:
+            header: the request's header, which ``receive`` or ``accept_header`` has accepted.
 
         Raises:
-            HeaderError: the header was not accepted, or too long ago, or has been replied to; or too many unknown
-                senders write at once.
-            FlockError: as ``header``.
+            HeaderError: the request's header was not accepted, is too old, or was already answered. Also raised if too many
+                unknown senders send requests at once.
+            FlockError: the flock is closed, has failed, or was inherited through a fork.
         """
         return self._member.reply(_ascii(header))
 
     def transit(self, header: str | bytes) -> tuple[float, float] | None:
-        """How long a message was on its way, for a message whose header was accepted.
+        """Return the one-way latency of a message, corrected for the clock skew between sender and receiver.
+
+        The error bound is at least half the shortest round-trip time to the sender, because a network path that is always slower
+        in one direction cannot be told apart from clock skew.
+
+        Args:
+            header: the message's header, which ``receive`` or ``accept_header`` has accepted.
 
         Returns:
-            The time from the creation of the header until it was accepted here, and the largest error of that, in
-            microseconds. ``None``: the clock of the sender has not been measured yet. The error is at least half the
-            shortest round-trip delay to the sender. A path that is always slower in one direction looks like a
-            difference of the clocks, and is a part of the error.
+            ``(latency, error_bound)`` in microseconds, measured from the creation of the header until it was accepted here.
+            ``None`` if the sender's clock has not been measured yet.
 
         Raises:
-            HeaderError: the header was not accepted, or more than a thousand others came after it.
-            FlockError: as ``header``.
+            HeaderError: the header was not accepted, or more than a thousand other headers have arrived since.
+            FlockError: the flock is closed, has failed, or was inherited through a fork.
         """
         return self._member.transit(_ascii(header))
 
     def advance_epoch(self, reason: str, *, force: bool = False) -> Timestamp:
-        """Begin a new epoch at the flock's time, after clocks have accepted timestamps from the future.
+        """Start a new epoch at the flock's time, to recover after clocks have accepted timestamps from the future.
 
-        Call it once, on one member: messages carry the epoch to all others. See ``docs/runbook-wrong-clock.md``.
+        Call this once, on one member. Ordinary messages spread the epoch to all others. See ``docs/runbook-wrong-clock.md``.
 
         Args:
-            reason: why, for the log and ``clock.stats()``.
-            force: begin the epoch even if no quorum confirms this clock's time.
+            reason: an explanation, which appears in the log and in ``clock.stats()``.
+            force: start the epoch even if no quorum confirms this clock's time.
+
+        Returns:
+            The first timestamp of the new epoch.
 
         Raises:
-            EpochError: no quorum confirms this clock's time, or this is the last epoch.
+            EpochError: no quorum confirms this clock's time, or the clock is already in the last epoch.
         """
         return self._clock.advance_epoch(reason, force=force or _is_confirmed(self.status()))
 
     def move_to_reference(self, *, dry_run: bool = False) -> JointStep | None:
-        """Move the time of the whole flock to its reference, without an outage: to UTC, or else to most OS clocks.
+        """Step the whole flock to its reference (UTC, or else most OS clocks), without downtime.
 
-        All members step at the same instant, 30 rounds from now, and the call waits for that. A step back also begins a new
-        epoch, so that timestamps keep ascending. Call it on one member, after you have checked that the reference is right:
-        ``status().reference_us`` is the distance. See ``docs/runbook-wrong-clock.md``.
+        All members step at the same instant, 30 rounds from now, and the call blocks until then. A step back also starts a new
+        epoch, so that timestamps keep increasing. Check first that the reference is right, and then call this on one member.
+        ``status().reference_us`` is the distance to the reference. See ``docs/runbook-wrong-clock.md``.
 
         Args:
-            dry_run: only return the step, and change nothing.
+            dry_run: return the step without making it.
 
         Returns:
-            The step. ``None`` if the flock is within 256 ms of its reference, and gets there by itself within ten minutes.
+            The step, or ``None`` if the flock is within 256 ms of its reference. The flock corrects such a distance by itself
+            within ten minutes.
 
         Raises:
-            FlockError: this member is not synchronised, the OS clocks disagree, members of an earlier version take part, or too
-                few members have agreed to the step. Also as ``header``.
+            FlockError: this member is not synchronised, the OS clocks disagree, some members run an earlier version, or too few
+                members agreed to the step. Also raised if the flock is closed, has failed, or was inherited through a fork.
 
         >>> with Flock(name="billing") as flock:
         ...     flock.move_to_reference(dry_run=True)
@@ -385,9 +418,9 @@ class Flock(Single):
         return step
 
     def close(self) -> None:
-        """Leave the flock. The clock runs on at the latest rate. Closing twice is harmless.
+        """Leave the flock. The clock keeps running at the last known rate. This method is idempotent.
 
-        Waits at most half a second each for callbacks and for a callable ``peers`` that are still running.
+        If callbacks or a ``peers`` callable are still running, the call waits up to half a second for each.
         """
         if not self._member.detached:
             self._problems.stop()

@@ -1,4 +1,4 @@
-"""Cluster keys. Each process that has the key is a member: the others count its clock."""
+"""Cluster keys: the shared secrets with which the members of a flock authenticate their packets."""
 
 from __future__ import annotations
 
@@ -19,12 +19,12 @@ _KEY = re.compile(r"(?P<id>[1-9][0-9]{0,4}):(.*)", re.DOTALL)
 
 
 def new_key(key_id: int | None = None) -> str:
-    """A new random key, ``ID:SECRET``.
+    """Generate a random cluster key, in the form ``ID:SECRET``.
 
-    Packets carry the id, so that members know which key signed them while one key replaces another.
+    Every packet contains the id of the key that signed it, so that members can accept two keys during a key rotation.
 
     Args:
-        key_id: 1 to 65535; ``None``: a random one.
+        key_id: the key's id, 1 to 65535. The default is a random id.
 
     Raises:
         InvalidKey: the id is out of range.
@@ -56,12 +56,12 @@ def decoded_keys(keys: str | tuple[str, ...] | list[str]) -> list[tuple[int, byt
         TypeError: neither text nor a list.
     """
     if keys is None:  # as in a configuration that was never filled in: it must not turn authentication off
-        raise InvalidKey("no key: keys can be replaced but not removed; a flock without a key is made with key=None")
+        raise InvalidKey("no key: keys can be replaced but not removed. To run without a key, use Flock(key=None)")
     if not isinstance(keys, str | tuple | list):
         raise TypeError(f"key must be a str 'ID:SECRET' or a list of them, not {type(keys).__name__}")
     given = [keys] if isinstance(keys, str) else keys
     if not given:
-        raise InvalidKey("an empty list of keys: a flock without a key is made with key=None")
+        raise InvalidKey("an empty list of keys: pass at least one key. To run without a key, use Flock(key=None)")
     if len(given) > _MAX_KEYS:
         raise InvalidKey(f"at most {_MAX_KEYS} keys at once, got {len(given)}")
     decoded = [_decoded(key, number) for number, key in enumerate(given, start=1)]

@@ -29,7 +29,7 @@ class Metric(NamedTuple):
 
     Attributes:
         name: its name.
-        help: one sentence.
+        help: what the metric and the values of its label mean.
         read: returns the value, or ``None`` while it is unknown; with a label, a value for each value of the label.
         label: the name of its label, or ``None``. ``""``: the values are metrics of their own, whose names begin with ``name``.
     """
@@ -80,25 +80,37 @@ def _former(status: FlockStatus) -> dict[str, float | None]:
 
 
 _CLOCK: Final = (
-    Metric("flocktime_epoch", "Epoch of the clock.", lambda clock: clock.epoch),
-    Metric("flocktime_ahead_seconds", "How far the latest timestamp is ahead of the clock's time.", _ahead_s),
+    Metric(
+        "flocktime_epoch",
+        "Current epoch of the clock. It increases when a new epoch is started to recover from a wrong time.",
+        lambda clock: clock.epoch,
+    ),
+    Metric(
+        "flocktime_ahead_seconds",
+        "How far the latest timestamp is ahead of the clock's physical time. More than 1 s means that the clock has issued or"
+        " accepted timestamps from the future.",
+        _ahead_s,
+    ),
 )
 _CLOCK_STATS: Final = (
     Metric(
         "flocktime_refused_total",
-        "Received timestamps that the clock refused.",
+        "Received timestamps that the clock rejected, by reason: drift (too far ahead), epoch (from an epoch that it may not "
+        "join) or collision (with the clock's own node id).",
         lambda stats: {name.removeprefix("refused_"): getattr(stats, name) for name in _REFUSALS},
         "reason",
     ),
     Metric(
         "flocktime_beyond_limit_total",
-        "Received timestamps beyond the drift limit that a policy of the clock let pass.",
+        "Received timestamps that exceeded the drift limit but were not rejected, by on_drift policy: adopt (merged), ignore "
+        "(not merged) or clamp (merged up to the limit).",
         lambda stats: {"adopt": stats.adopted_beyond_limit, "ignore": stats.ignored, "clamp": stats.clamped},
         "policy",
     ),
     Metric(
         "flocktime_jumps_total",
-        "Jumps of the time that the clock reads.",
+        "Jumps of the clock's time source, usually the OS clock, relative to monotonic time, by direction: backward or "
+        "forward.",
         lambda stats: {"backward": stats.backward_jumps, "forward": stats.forward_jumps},
         "direction",
     ),
@@ -106,88 +118,97 @@ _CLOCK_STATS: Final = (
 _PAGE: Final = (
     Metric(
         "flocktime_page_discipline",
-        "What the clocks of the host page follow: 1 for the present state.",
+        "Which time the host page follows. The value is 1 for the current discipline and 0 for the others: synchronised (the "
+        "flock), stale (the flock, with no update for five rounds), waiting (the member has not synchronised yet), detached "
+        "(the member is gone), none (the OS clock, as no member has published) or page (its own time, as it distrusts the OS "
+        "clock).",
         lambda page: _one_of(_DISCIPLINES, page.discipline),
         "discipline",
     ),
     Metric(
         "flocktime_page_renewal_failures_total",
-        "Renewals of the lease that the operating system refused this process.",
+        "Failed attempts of this process to renew the host page's lease (its persisted upper bound), for example on a full "
+        "disk.",
         lambda page: page.failures,
     ),
 )
 _FLOCK: Final = (
-    Metric("flocktime_", "A former name.", _former, ""),
+    Metric("flocktime_", "Deprecated metric, kept under its former name for compatibility.", _former, ""),
     Metric(
         "flocktime_state",
-        "State of the flock member: 1 for the present state.",
+        "State of the flock member. The value is 1 for the current state and 0 for the others: alone, joining, undecided, "
+        "synchronised, degraded, monitoring, detached, stopped or failed.",
         lambda status: _one_of(get_args(FlockState), status.state),
         "state",
     ),
     Metric(
         "flocktime_suspects_itself",
-        "Whether the clock or the OS clock of this host is far from the others.",
+        "1 if this member's clock or this host's OS clock is far from the other clocks and probably wrong, otherwise 0.",
         lambda status: status.suspects_itself,
     ),
     Metric(
         "flocktime_offset_seconds",
-        "The flock's time minus the time of this member.",
+        "The flock's time minus this member's time. Positive if this member is behind. Absent while no peer votes.",
         lambda status: _seconds(status.offset_us),
     ),
     Metric(
         "flocktime_offset_error_seconds",
-        "Error bound of the offset to the flock.",
+        "Error bound of this member's offset from the flock. Absent while it is unknown.",
         lambda status: _seconds(status.error_us),
     ),
     Metric(
         "flocktime_os_offset_seconds",
-        "The OS clock of this host minus the flock's time.",
+        "This host's OS clock minus the flock's time. Positive if the OS clock is ahead. Absent while no peer votes.",
         lambda status: _seconds(status.os_offset_us),
     ),
     Metric(
         "flocktime_reference_offset_seconds",
-        "Real time minus the flock's time, according to the anchors or else most OS clocks.",
+        "Real time, according to the anchors or else most OS clocks, minus the flock's time. Positive if the whole flock is "
+        "behind. Absent until the member has joined a flock.",
         lambda status: _seconds(status.reference_us),
     ),
     Metric(
         "flocktime_joint_steps_total",
-        "Steps that this member made together with the whole flock, to reach its reference.",
+        "Time steps that this member has made together with the whole flock to reach real time, automatically or on request.",
         lambda status: status.counters.get("joint_steps", 0),
     ),
     Metric(
         "flocktime_utc_offset_seconds",
-        "UTC minus the flock's time, according to the anchors.",
+        "UTC, according to the anchors (reference clocks), minus the flock's time. Absent if there are no anchors.",
         lambda status: None if status.utc is None else _seconds(status.utc.offset_us),
     ),
     Metric(
         "flocktime_utc_error_seconds",
-        "Error bound of the offset to UTC.",
+        "Error bound of the flock's offset from UTC. Absent if there are no anchors.",
         lambda status: None if status.utc is None else _seconds(status.utc.error_us),
     ),
     Metric(
         "flocktime_rate_ratio",
-        "Correction of the oscillator's rate; 0.000001 is a microsecond for each second.",
+        "Frequency correction that this member applies to its oscillator. 0.000001 is 1 ppm, or one microsecond per second.",
         lambda status: status.rate_ppm / 1e6,
     ),
     Metric(
         "flocktime_quorum",
-        "Whether at least three peers vote and most of them are close together.",
+        "1 if at least three peers vote and most of them agree, so that a wrong clock can be outvoted, otherwise 0.",
         lambda status: status.quorum,
     ),
     Metric(
         "flocktime_peers",
-        "Known peers by verdict on their clocks.",
+        "Number of known peers, by verdict: good (agrees with the flock), wrong (its clock or OS clock is far off), listening"
+        " (answers, but has no vote yet) or silent (no recent packets).",
         lambda status: {each: sum(peer.verdict == each for peer in status.peers) for each in get_args(Verdict)},
         "verdict",
     ),
     Metric(
         "flocktime_duplicate_names",
-        "Peers that have the name of this member, and share its vote.",
+        "Number of peers that have the same name as this member, and so share its vote. It should be 0.",
         lambda status: len(status.duplicate_names),
     ),
     Metric(
         "flocktime_packets_total",
-        "Received packets by result.",
+        "Received flock packets, by result: accepted, malformed, version (another major version), unauthenticated (not "
+        "signed), unknown_key, forged (wrong signature), replayed, unproven (the sender has not completed the handshake yet) "
+        "or own (sent by this member).",
         lambda status: {name: status.counters.get(name, 0) for name in _PACKETS},
         "result",
     ),

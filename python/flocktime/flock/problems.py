@@ -43,15 +43,15 @@ _REMEDY: Final = "All members need the same keys and major version"
 _CHECK_NETWORK: Final = "Check that the peers run, and the network, firewalls and keys"
 #: Why a flock does not follow a reference that is far, by ``ReferenceStatus.hold``.
 _HOLDS: Final = {
-    "unsteady": "The flock waits to see whether that lasts",
-    "cut": "This member has lost many peers, so it does not trust the clocks that it still hears",
-    "minority": "This member has lost many peers, so it does not trust the clocks that it still hears",
-    "anchors_lost": "The flock has lost its anchors, and does not follow other clocks this far",
-    "implausible": "That is more than a week, so the flock does not follow",
+    "unsteady": "The flock is waiting to see whether this offset persists",
+    "cut": "This member has lost many peers, so it does not trust the remaining clocks",
+    "minority": "This member has lost many peers, so it does not trust the remaining clocks",
+    "anchors_lost": "The flock has lost its anchors, and will not follow OS clocks that are this far away",
+    "implausible": "The offset is more than a week, so the flock does not correct it automatically",
 }
 _ANCHORS: Final = {
     "contradictory": "the anchors contradict each other, so their clocks count as ordinary OS clocks and give no error bound. "
-    "Check their time services. If you declare anchors, give a larger error (anchor=0.02)",
+    "Check their time services. If you set anchor= yourself, use a larger error bound, such as anchor=0.02",
     "outvoted": "the anchors contradict the flock and most OS clocks, and are outvoted. Check the time service of the anchors",
 }
 
@@ -183,10 +183,10 @@ def _outlook(status: FlockStatus, reference: ReferenceStatus) -> str:
     if reference.rounds_until_step is not None:
         return f"If that lasts for {reference.rounds_until_step} more rounds, the flock steps forward"
     if reference.hold is not None:
-        return _HOLDS.get(reference.hold, "The flock does not follow")
+        return _HOLDS.get(reference.hold, "The flock is not correcting this offset")
     if reference.older_members:
-        return "Until all members are upgraded, the flock gets closer by at most 2 s a day"
-    slews = "The flock gets closer by at most 1.8 s an hour"
+        return "Until all members are upgraded, the flock corrects at most 2 s per day"
+    slews = "The flock corrects at most 1.8 s per hour"
     if reference.confirming and (status.reference_us or 0.0) > 0:
         return f"{slews}, and does not step, because other clocks confirm its time ({reference.confirming})"
     return slews

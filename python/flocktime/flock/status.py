@@ -1,4 +1,4 @@
-"""The status of a flock member: plain numbers for people and JSON."""
+"""The status of a flock member, as immutable snapshots that can be converted to JSON."""
 
 from __future__ import annotations
 
@@ -37,24 +37,29 @@ _WRONG_GATES: Final = 4.0
 
 @dataclass(frozen=True, slots=True)
 class PeerStatus:
-    """One peer as this member sees it.
+    """One peer, as this member sees it. Offsets, errors and delays are in microseconds.
 
     Attributes:
-        name: its address, or the name that ``header(to=...)`` was given.
-        node: the node id of its clock; ``None`` until it has answered.
-        origin: the number that stands for its name in votes; ``None`` likewise.
-        state: the state that it reports; ``None`` likewise.
-        offset_us: its clock minus this member's, microseconds; ``None`` while unknown.
-        os_offset_us: its OS clock minus this member's clock, if that OS clock is wrong; else ``None``.
-        error_us: error bound of the offset: half the round-trip delay, and more as the measurement ages.
-        delay_us: shortest round-trip delay among recent measurements.
-        rate_ppm: rate of its oscillator relative to this member's, parts per million; ``None`` while unknown.
-        voted: whether it had a vote in the latest round.
-        verdict: ``"good"``; ``"wrong"``: its clock, or the OS clock of its host, was too far from the flock for ten
-            rounds, and it has not been right for long enough since (up to 40 rounds); ``"listening"``: heard, but
-            without a vote yet; ``"silent"``: not heard lately.
-        silent_rounds: rounds since the latest packet from it.
-        oscillator_jumps: how often its oscillator, or this member's, has jumped.
+        name: the peer's address, or the name that was passed to ``header(to=...)``.
+        node: the node id of the peer's clock, or ``None`` until the peer has answered.
+        origin: the number that identifies the peer's name in votes, or ``None`` until the peer has answered.
+        state: the state that the peer reports, or ``None`` until the peer has answered.
+        offset_us: the peer's clock minus this member's clock, or ``None`` while unknown.
+        os_offset_us: the peer's OS clock minus this member's clock. It is ``None`` unless that OS clock is wrong.
+        error_us: the error bound of the offset. It starts at half the round-trip time, and grows as the measurement ages.
+        delay_us: the shortest round-trip time among recent measurements.
+        rate_ppm: the rate of the peer's oscillator relative to this member's, in parts per million, or ``None`` while unknown.
+        voted: whether the peer had a vote in the latest round.
+        verdict: this member's assessment of the peer.
+
+            - ``"good"``: the peer agrees with the flock.
+            - ``"wrong"``: its clock or its host's OS clock was too far from the flock for ten rounds. The verdict lasts for up
+              to 40 rounds after the clock is corrected.
+            - ``"listening"``: the peer answers, but has no vote yet.
+            - ``"silent"``: no packet has arrived recently.
+
+        silent_rounds: the number of rounds since the peer's latest packet.
+        oscillator_jumps: how often the peer's oscillator or this member's oscillator has jumped.
     """
 
     name: str
@@ -73,20 +78,20 @@ class PeerStatus:
 
     @property
     def is_heard(self) -> bool:
-        """Whether it was heard lately. A peer with a wrong clock keeps its verdict while it is silent."""
+        """Whether the peer has answered recently. Prefer this to ``verdict``, which stays ``"wrong"`` for a silent peer."""
         return self.verdict != "silent" and self.offset_us is not None
 
 
 @dataclass(frozen=True, slots=True)
 class RefusedSender:
-    """An address whose packets this member has refused.
+    """An address whose packets this member has rejected.
 
     Attributes:
-        address: the sender's address. Anyone can send packets, and may forge the address.
-        reason: the name of the counter of its latest packet, such as ``"unknown_key"`` or ``"unauthenticated"`` (not
-            signed).
-        packets: the number of refused packets.
-        silent_rounds: rounds since the latest of them.
+        address: the sender's address, which may be spoofed.
+        reason: why the latest packet was rejected, as a key of ``FlockStatus.counters``, for example ``"unknown_key"`` or
+            ``"unauthenticated"`` (not signed).
+        packets: the number of rejected packets.
+        silent_rounds: the number of rounds since the latest rejected packet.
     """
 
     address: str
@@ -100,11 +105,11 @@ class Suspect:
     """A peer whose clock may be wrong.
 
     Attributes:
-        name: its address, or the name that ``header(to=...)`` was given.
-        node: the node id of its clock.
-        offset_us: its clock minus this member's, microseconds; ``None`` if it was not heard lately.
-        os_offset_us: its OS clock minus this member's clock, if that OS clock is wrong; else ``None``. Even if the
-            peer's timestamps follow the flock, other programs on its host use the wrong time.
+        name: the peer's address, or the name that was passed to ``header(to=...)``.
+        node: the node id of the peer's clock.
+        offset_us: the peer's clock minus this member's clock, in microseconds. ``None`` if the peer has not answered recently.
+        os_offset_us: the peer's OS clock minus this member's clock. It is ``None`` unless that OS clock is wrong. Other
+            programs on that host then use the wrong time, even if the peer's timestamps follow the flock.
     """
 
     name: str
@@ -123,7 +128,12 @@ class Suspect:
 
 @dataclass(frozen=True, slots=True)
 class UtcEstimate:
-    """UTC minus the flock's time, in microseconds, according to most anchors (members whose OS clock counts as UTC)."""
+    """An estimate of UTC from the majority of the anchors, the members whose OS clock is trusted as UTC.
+
+    Attributes:
+        offset_us: UTC minus the flock's time, in microseconds.
+        error_us: the error bound of that offset, in microseconds.
+    """
 
     offset_us: float
     error_us: float
@@ -131,13 +141,12 @@ class UtcEstimate:
 
 @dataclass(frozen=True, slots=True)
 class StateChange:
-    """A change of a member's state, or of the peers that it considers wrong.
+    """The argument of an ``on_state`` callback: a change of the member's state, or of the set of peers with a wrong clock.
 
     Attributes:
-        serial: counts up from 1. A gap means that changes were dropped, because they came faster than the callback
-            returned.
+        serial: a sequence number that starts at 1. A gap means that changes were dropped because the callback was too slow.
         state: the new state.
-        wrong: the peers whose clock or OS clock is considered wrong from now on.
+        wrong: the peers whose clock or OS clock is now considered wrong.
     """
 
     serial: int
@@ -147,50 +156,58 @@ class StateChange:
 
 @dataclass(frozen=True, slots=True)
 class FlockStatus:
-    """The status of a flock member at one instant. Offsets, errors and limits are in microseconds.
+    """A snapshot of a flock member's status. Offsets, errors and limits are in microseconds.
 
     Attributes:
-        state: ``"alone"``: no peer was heard lately; ``"joining"``: not close to the others for long enough;
-            ``"undecided"``: too few votes, or too far apart, to decide which clocks are right; ``"synchronised"``:
-            within a millisecond of the flock for ten rounds; ``"degraded"``: its own clock is far from a quorum, so
-            timestamps follow the quorum; ``"monitoring"``: measures only (``steer=False``); ``"detached"``: the copy in
-            a forked child, where nothing runs; ``"stopped"``: closed; ``"failed"``: its thread has ended,
-            ``io["failure"]`` says why.
-        steering: whether the clock follows the flock. Before the first synchronisation it follows the OS clock.
-        address: the address of its socket; ``None`` without one.
-        name: its name.
-        node: the node id of its clock.
-        epoch: the epoch of its clock.
-        origin: the number that stands for its name in votes; ``None`` in a forked child.
-        max_drift_us: members within this distance of each other synchronise by themselves.
-        time_us: the time that its clock reads, since 1970; ``None`` while ``now()`` raises ``NotReady``.
-        timestamps_ahead_us: how far the latest timestamp is ahead of ``time_us``. More than a second means that the
-            clock was ahead before, or has accepted timestamps from the future.
-        round: rounds since the start.
-        offset_us: the flock's mean minus this member's clock, in the latest round; ``None`` without voters.
-        error_us: error bound of the distance to the flock; ``None`` while unknown.
-        rate_ppm: correction of the oscillator's rate, parts per million.
-        slew_ppm: further correction that removes the offset to the flock.
-        utc_slew_ppm: further correction that moves the whole flock towards its reference.
-        os_offset_us: the OS clock minus the flock's time; ``None`` without voters.
-        utc: where UTC is; ``None`` without anchors.
-        voters: peers with a vote in the latest round.
-        quorum: whether there are at least three voters, most of them close together.
-        gate_us: votes farther than this from the median do not count.
-        suspects_itself: this member's clock is far from the flock, or its OS clock is far from both the flock and most OS clocks.
-        peers: all known peers, the oldest first.
-        counters: packets received, and what became of them.
-        io: datagrams and bytes, the latest network error, the failure that ended the thread, and whether the process may not
-            ask the kernel for the error of the OS clock (``kernel_clock_refused``).
-        names: peers that were given by name, with the addresses that they resolved to.
-        peers_error: why the latest call of a callable ``peers`` failed, or ``None``.
-        refused: up to 16 senders of refused packets, each until one of its packets is accepted, or none has come for 60
-            rounds.
-        replaced_by: the process that publishes on the host page instead of this member, which was paused for too long.
-        reference_us: real time minus the flock's time, according to the anchors or else the middle third of the OS clocks; 0
-            within that third. ``None`` until there is a flock to compare.
-        reference: where that comes from, and whether this member follows it; ``None`` likewise.
-        step: the joint step that is under way, or ``None``.
+        state: the member's state.
+
+            - ``"alone"``: no peer has answered recently.
+            - ``"joining"``: peers answer, but this member has not been close to them for long enough.
+            - ``"undecided"``: the votes are too few or too far apart to decide which clocks are right.
+            - ``"synchronised"``: this member has been within 1 ms of the flock for ten rounds.
+            - ``"degraded"``: this member's clock is far from a quorum, so its timestamps follow the quorum.
+            - ``"monitoring"``: this member only measures (``steer=False``).
+            - ``"detached"``: the flock was inherited through a fork, and does not run in this process.
+            - ``"stopped"``: the flock was closed.
+            - ``"failed"``: the background thread has ended. ``io["failure"]`` contains the reason.
+
+        steering: whether the clock follows the flock. Before the first synchronisation, it follows the OS clock.
+        address: the socket's address, or ``None`` if there is no socket.
+        name: the member's name.
+        node: the node id of the member's clock.
+        epoch: the epoch of the member's clock.
+        origin: the number that identifies the member's name in votes, or ``None`` in a forked child.
+        max_drift_us: ``max_drift``. Members within this distance of each other synchronise without a quorum.
+        time_us: the clock's time since 1970, or ``None`` while ``now()`` raises ``NotReady``.
+        timestamps_ahead_us: how far the latest timestamp is ahead of ``time_us``. More than a second means that the clock was
+            ahead earlier, or has accepted timestamps from the future.
+        round: the number of rounds since the member started.
+        offset_us: the flock's mean time minus this member's clock in the latest round, or ``None`` if no peer voted.
+        error_us: the error bound of ``offset_us``, or ``None`` while unknown.
+        rate_ppm: the correction of the oscillator's rate, in parts per million.
+        slew_ppm: an additional rate correction that removes the offset from the flock.
+        utc_slew_ppm: an additional rate correction that moves the whole flock towards its reference.
+        os_offset_us: this host's OS clock minus the flock's time, or ``None`` if no peer voted.
+        utc: the anchors' estimate of UTC, or ``None`` if there are no anchors.
+        voters: the number of peers that had a vote in the latest round.
+        quorum: whether at least three peers voted, and most of them are close together.
+        gate_us: the outlier threshold. Votes that are further than this from the median are discarded.
+        suspects_itself: whether this host is probably wrong. Either the member's clock is far from the flock, or the OS clock
+            is far from both the flock and most other OS clocks.
+        peers: all known peers, oldest first.
+        counters: counts of received packets by result, and of unusual events.
+        io: counts of datagrams and bytes, the latest network error, and the failure that ended the thread.
+            ``io["kernel_clock_refused"]`` is true if the process may not ask the kernel for the OS clock's error bound.
+        names: the host names in the list of peers, with the addresses that they resolved to.
+        peers_error: why the latest call of a ``peers`` callable failed, or ``None``.
+        refused: up to 16 senders of rejected packets. A sender is removed when one of its packets is accepted, or after 60
+            rounds of silence.
+        replaced_by: the id of the process that took over the host page while this member was paused, or ``None``.
+        reference_us: real time minus the flock's time, so positive if the flock is behind. Real time comes from the anchors,
+            or else from the middle third of the OS clocks, and the value is 0 anywhere within that third. ``None`` until the
+            member has joined a flock.
+        reference: details of the reference, or ``None`` until the member has joined a flock.
+        step: the joint step that is in progress, or ``None``.
     """
 
     state: FlockState
@@ -228,12 +245,12 @@ class FlockStatus:
 
     @property
     def peers_heard(self) -> int:
-        """The number of peers that were heard lately."""
+        """The number of peers that have answered recently."""
         return sum(peer.is_heard for peer in self.peers)
 
     @property
     def wrong(self) -> tuple[Suspect, ...]:
-        """The peers whose clock or OS clock this member considers wrong, without those that agree again."""
+        """The peers whose clock or OS clock is wrong. A peer is removed as soon as it agrees with the flock again."""
         return tuple(
             Suspect(peer.name, peer.node, peer.offset_us, peer.os_offset_us)
             for peer in self.peers
@@ -266,9 +283,9 @@ class FlockStatus:
 
     @property
     def duplicate_names(self) -> tuple[str, ...]:
-        """Addresses of peers with this member's own name.
+        """The addresses of peers that have the same name as this member.
 
-        All of them share one vote, so give each member its own name.
+        Members with the same name share one vote, so give each member a unique name.
         """
         return tuple(
             peer.name for peer in self.peers if self.origin is not None and peer.origin == self.origin and peer.is_heard
@@ -276,14 +293,14 @@ class FlockStatus:
 
     @property
     def resolve_errors(self) -> tuple[str, ...]:
-        """A message for each peer whose host name cannot be resolved."""
+        """An error message for each host name in the list of peers that cannot be resolved."""
         return tuple(f"cannot resolve {name.get('name')}: {name['error']}" for name in self.names if name.get("error"))
 
     def distant_peers(self, limit_us: float | None = None) -> tuple[Suspect, ...]:
-        """Peers farther away than a limit. They keep a member ``"undecided"``.
+        """Return the peers whose offset exceeds a limit. Use this to find out why a member is ``"undecided"``.
 
         Args:
-            limit_us: microseconds; ``None``: ``max_drift_us``.
+            limit_us: the limit, in microseconds. The default is ``max_drift_us``.
         """
         limit = self.max_drift_us if limit_us is None else limit_us
         return tuple(
@@ -293,7 +310,7 @@ class FlockStatus:
         )
 
     def as_dict(self) -> dict[str, Any]:
-        """The same as dictionaries, lists, numbers and strings, for JSON."""
+        """Return the status as a JSON-serialisable dictionary, including ``wrong`` and ``duplicate_names``."""
         wrong = [asdict(suspect) for suspect in self.wrong]
         return add_keys("FlockStatus", asdict(self) | {"wrong": wrong, "duplicate_names": list(self.duplicate_names)})
 

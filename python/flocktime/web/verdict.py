@@ -40,7 +40,7 @@ class Verdict:
 def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     """The judgement about the clocks of ``clock_rows(status)``."""
     found = problems(status)
-    silence = found.pop("silence", "Check that other members run, their addresses, firewalls and keys")
+    silence = found.pop("silence", "Check that other members are running, and check addresses, firewalls and keys")
     wrong = [row for row in rows if row.state == "wrong"]
     if status.state in ENDED:
         verdict = _stopped(status)
@@ -67,10 +67,12 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
 def _stopped(status: FlockStatus) -> Verdict:
     title = ("This member, ", clean(status.name), ", has stopped.")
     if status.state == "detached":
-        reason = "This process was forked from that of the member."
+        reason = "This process is a fork of the member's process."
         return Verdict("wrong", title, reason, "Create the flock after the fork.")
     reason = clean(str(status.io.get("failure") or f"it is {status.state}"))
-    return Verdict("wrong", title, f"The reason: {reason}. Its clock continues alone.", "Restart its process.")
+    return Verdict(
+        "wrong", title, f"The reason: {reason}. Its clock is no longer synchronised.", "Restart its process."
+    )
 
 
 def _wrong(row: ClockRow, rows: Sequence[ClockRow]) -> Verdict:
@@ -79,16 +81,16 @@ def _wrong(row: ClockRow, rows: Sequence[ClockRow]) -> Verdict:
     host = "its host" if row.key else "this host"
     if row.is_os_clock:
         reason = "Its timestamps follow the flock, but other programs on that host use the wrong time."
-        return Verdict("wrong", ("The OS clock of ", row.name, distance), reason, f"Set the clock of {host} right.")
+        return Verdict("wrong", ("The OS clock of ", row.name, distance), reason, f"Correct the clock of {host}.")
     title = ("", row.name, distance) if row.key else ("This clock, ", row.name, f",{distance}")
-    remedy = f"Set the clock of {host} right, then restart its services."
+    remedy = f"Correct the clock of {host}, then restart its services."
     return Verdict("wrong", title, f"{_closeness(rows)} They outvote {row.name if row.key else 'this clock'}.", remedy)
 
 
 def _several_wrong(wrong: Sequence[ClockRow], rows: Sequence[ClockRow]) -> Verdict:
     names, more = ", ".join(row.name for row in wrong[:_MAX_NAMES]), len(wrong) - _MAX_NAMES
     title = (f"{len(wrong)} clocks are wrong: ", f"{names} and {more} more" if more > 0 else names, f".{_others(rows)}")
-    remedy = "Set the clocks of their hosts right, then restart their services."
+    remedy = "Correct the clocks of their hosts, then restart their services."
     return Verdict("wrong", title, f"{_closeness(rows)} They outvote the wrong ones.", remedy)
 
 
@@ -103,12 +105,12 @@ def _far_from_reference(status: FlockStatus, rows: Sequence[ClockRow], problem: 
 
 def _undecided(rows: Sequence[ClockRow]) -> Verdict:
     title = f"The clocks are {_distance(rows)} apart, and it is undecided which are right."
-    remedy = "Compare them with another clock and set the wrong ones right. A member that hears three others decides."
+    remedy = "Compare them with an independent clock and correct the wrong ones. To decide, a member needs three peers."
     return Verdict("unknown", (title, "", ""), "Too few votes agree.", remedy)
 
 
 def _without_votes(rows: Sequence[ClockRow]) -> Verdict:
-    reason = "Too few members have a vote to tell which are right. Those that only monitor have none."
+    reason = "Too few members vote to tell which clocks are right. Monitoring members do not vote."
     remedy = "Run at least three members that synchronise their clocks."
     return Verdict("unknown", (f"The clocks are {_distance(rows)} apart.", "", ""), reason, remedy)
 

@@ -12,69 +12,71 @@ from flocktime._backend import require_compiled_backend
 from flocktime.cli.console import CommandError, check_writable, number, require, wide_console
 
 DESCRIPTION: Final = """\
-Run five services for some fifteen seconds, each with its own wrong clock.
-They synchronise and send each other requests. Then sort their events by wall
-clock and by flocktime, and count the messages that are received before they
-are sent."""
+Run five services, each with its own wrong clock, for about fifteen seconds.
+The services synchronise and send each other requests. The demo then sorts their
+events by wall clock and by flocktime timestamp, and counts the messages that
+appear to be received before they were sent."""
 
 EXPLANATION: Final = """\
 what happens:
   1. The clocks synchronise. Four wall clocks are up to 200 ms off, one is an
-     hour behind, and all run at wrong rates. No service issues a timestamp
-     before it is synchronised.
-  2. Requests begin, some sixty a second. Each visits four services, one after
-     the other. Each message has a timestamp in its header.
-  3. One clock jumps to the year 2051. The other services call it wrong by name
-     and refuse its timestamps. It notices that it is alone with its time, and
-     is "degraded". docs/runbook-wrong-clock.md says what an operator does now.
-  4. One service is stopped and started again. It continues after the last
-     timestamp on its host page, and joins the flock.
+     hour behind, and all run too fast or too slow. No service issues a
+     timestamp before it is synchronised.
+  2. Requests start, about 60 per second. Each request passes through four
+     services in turn. Each message carries a timestamp in a header.
+  3. One clock jumps to the year 2051. The other services report it as wrong and
+     reject its timestamps. The service notices that no peer agrees with it, and
+     becomes "degraded". docs/runbook-wrong-clock.md explains how to recover.
+  4. One service is restarted. It resumes after the last timestamp on its host
+     page, and rejoins the flock.
 
-  Each service is two real processes that share a clock on a host page. One of
-  them is a member of the flock and steers this clock. The wall clock and the
-  oscillator beneath it are artificial. A round of the flock takes 0.1 s instead
-  of a second. Each step waits for the previous one, so a busy machine takes
-  longer and is judged alike. No process outlives the command, even if it is
-  killed. Where there are no host pages, as on macOS and Windows, each service
-  is one process.
+  Each service consists of two real processes that share a clock through a host
+  page. One of them is a flock member and corrects that clock. The wall clock
+  and the oscillator are simulated, and a round takes 0.1 s instead of 1 s. Each
+  step waits for the previous step, so a busy machine takes longer but passes
+  the same checks. No process outlives the command, even if you kill it. macOS
+  and Windows have no host pages, so each service is a single process there.
 
-what is judged:
-  order   A message was sent before it was received, and the events of a process
-          happened in the order of its log. Both are known without any clock.
-          The timestamp of an effect must be greater than that of each cause,
-          and no two may be equal. A wall clock is wrong if it shows an earlier
-          time for the receipt than for the sending. Refused timestamps are
-          counted apart, because they were not merged.
+what is checked:
+  order   A message is sent before it is received, and the events of a process
+          happen in the order of its log. Neither fact depends on a clock. Every
+          effect must have a greater timestamp than its causes, and all
+          timestamps must be unique. A message is inverted by wall clock if its
+          receive time is earlier than its send time. Rejected timestamps are
+          counted separately, because they were not merged.
   clocks  In the second half of the run, all synchronised services must be
-          within 2 ms of each other, 95 % of the time. They share the monotonic
-          clock of the host, so this is known to a few microseconds.
-  names   All others must call the service in 2051 and the one that is an hour
-          behind wrong, and these two must suspect their own clocks. This must
-          happen to no other service. Only timestamps of the service in 2051 may
-          be refused.
+          within 2 ms of each other for 95 % of the time. They share the host's
+          monotonic clock, so the skew is known to a few microseconds.
+  names   All other services must report the service in 2051 and the service
+          that is an hour behind as wrong, and those two must suspect their own
+          clocks. No other service may be reported or suspect itself. Only
+          timestamps from the service in 2051 may be rejected.
 
 exit code:
-  0      every promise was kept
-  1      a promise was broken, or a service failed, and nothing was judged
+  0      all checks passed
+  1      a check failed, or a service failed before the checks could run
   2      wrong usage
   3      a missing extra, the pure-Python backend, or another failure
   128+n  stopped by signal n
 
 fields of the JSON:
-  seed, seconds      the options
-  requests, events   requests from outside; messages sent and received
-  by_wall_clock      messages "judged" and "inverted", and the largest inversion
-  by_timestamp       the same by timestamp, also for successive events
-  contradictions     inverted and repeated timestamps
-  refused            timestamps for each sender, receiver and error
-  skew_us            distance of the two farthest synchronised services, 95 %
-                     of the second half
-  runaway, behind, restarted
-                     the services in 2051, an hour behind, and started again
-  services           the clock of each service, the states of its flock member,
-                     and the members that called it wrong
-  course             what happened, and how many seconds after the start
-  failures           each broken promise, as a sentence
+  seed, seconds      the command-line options
+  requests           the number of external requests
+  events             the number of send and receive events
+  by_wall_clock      the number of messages checked ("judged") and "inverted" by
+                     wall clock, and the largest inversion
+  by_timestamp       the same by timestamp, including consecutive events
+  contradictions     inverted and duplicate timestamps
+  refused            rejected timestamps, by sender, receiver and error
+  skew_us            the clock skew between the synchronised services: its 95th
+                     percentile in the second half of the run
+  runaway            the service whose clock jumped to 2051
+  behind             the service that was an hour behind
+  restarted          the service that was restarted
+  services           for each service: its clock, the states of its flock
+                     member, and the members that reported it as wrong
+  course             a timeline of the run, in seconds since the start
+  failures           a sentence for each failed check
 """
 
 
@@ -84,14 +86,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--seconds",
         type=number(0, 600),
         default=10.0,
-        help="how long requests are sent at least, 0 to 600 (default: 10)",
+        help="minimum time to send requests for, 0 to 600 (default: 10)",
     )
-    parser.add_argument("--seed", type=int, default=1, help="determines the clocks and the requests (default: 1)")
+    parser.add_argument("--seed", type=int, default=1, help="random seed for the clocks and requests (default: 1)")
+    parser.add_argument("--json", action="store_true", help="print the result as JSON; progress goes to stderr")
     parser.add_argument(
-        "--json", action="store_true", help="print the outcome as JSON; the progress is on standard error"
-    )
-    parser.add_argument(
-        "--report", type=Path, metavar="FILE.html", help="write a report with charts, one file that loads no other"
+        "--report", type=Path, metavar="FILE.html", help="write a self-contained HTML report with charts"
     )
 
 

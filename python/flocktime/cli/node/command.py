@@ -23,48 +23,66 @@ from flocktime.flock import Flock
 from flocktime.web.files import is_loopback
 
 DESCRIPTION = """\
-Run a flock member until a signal stops it (SIGINT, SIGTERM or SIGHUP). It gives a small flock enough votes for a
-quorum, it monitors the clocks of the others, and with --page it synchronises the clock that all processes of this host
-share (Clock.open). On a terminal it shows a table of its peers, otherwise it prints a line per change and one per
-minute."""
+Run a flock member as a standalone process, until it receives SIGINT, SIGTERM or SIGHUP. Use a node to give a small flock
+enough votes for a quorum, to monitor the clocks of other members, or, with --page, to synchronise the clock that all
+processes on this host share (Clock.open). On a terminal, the node shows a live table of its peers. Otherwise it logs a
+line for each state change, and a summary every minute."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     add = parser.add_argument
-    add("--listen", type=_text, required=True, metavar="HOST:PORT", help="UDP address of this member; port 0: any")
-    add("--peer", type=_text, action="append", default=[], metavar="HOST:PORT", help="another member; may be repeated")
-    add("--peers-file", type=Path, metavar="PATH", help="other members, one per line; read again on change")
+    add(
+        "--listen",
+        type=_text,
+        required=True,
+        metavar="HOST:PORT",
+        help="UDP address to listen on; port 0 picks a free port",
+    )
+    add(
+        "--peer",
+        type=_text,
+        action="append",
+        default=[],
+        metavar="HOST:PORT",
+        help="address of another member; may be repeated",
+    )
+    add(
+        "--peers-file",
+        type=Path,
+        metavar="PATH",
+        help="file with the addresses of other members, one per line; reloaded when it changes",
+    )
     keys = parser.add_mutually_exclusive_group()
     keys.add_argument(
         "--key-file",
         type=Path,
         metavar="PATH",
-        help="cluster keys, one per line: the first signs, all verify. Other users must not be able to read the file. "
-        "It is read again on change, so keys can be rotated without a restart",
+        help="file with the cluster keys, one per line. The first key signs packets, and all keys are accepted. "
+        "The file must not be world-readable. It is reloaded when it changes, so you can rotate keys without a restart",
     )
-    keys.add_argument("--key-env", metavar="NAME", help="environment variable with the cluster keys, instead of a file")
+    keys.add_argument("--key-env", metavar="NAME", help="read the cluster keys from this environment variable")
     add(
         "--name",
         type=partial(_text, filled="members with the same name share one vote"),
-        help="name of this member, unique in the flock and the same after a restart (default: host name and address; "
-        "with port 0 a new name after each start). Its own output has it; other members show its address",
+        help="name of this member, which must be unique in the flock and stable across restarts. Other members show the "
+        "address, not the name (default: host name and address, which changes at every start with port 0)",
     )
     add(
         "--page",
         type=_page,
         metavar="PATH",
-        help="host page to publish the flock's time on. One member per page may publish",
+        help="publish the flock's time to this host page. Only one member can publish to a page",
     )
     add(
         "--no-steer",
         action="store_true",
-        help="measure and report only, for hosts that NTP or PTP synchronises",
+        help="measure and report, but do not correct the clock or vote; for hosts that NTP or PTP synchronises",
     )
     add(
         "--until-ready",
         choices=("os", "raise"),
         default="os",
-        help="until the first synchronisation, timestamps of the host page follow the OS clock (os), or now() raises NotReady "
+        help="what clocks on the host page do before the first synchronisation: follow the OS clock (os), or raise NotReady "
         "(raise). Use raise if this host may start with a wrong clock (default: os)",
     )
     add(
@@ -77,37 +95,38 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     add(
         "--no-auto-step",
         action="store_true",
-        help="do not support a step forward when the flock is far behind its reference; only flocktime move makes one",
+        help="do not agree to an automatic step forward when the flock is far behind real time; flocktime move still works",
     )
     add(
         "--anchor",
         choices=("auto", "always", "never"),
         default="auto",
-        help="whether this host's clock counts as UTC; auto: while a time service states its error (default: auto)",
+        help="whether to trust this host's OS clock as UTC; auto trusts it while a time service reports its error bound "
+        "(default: auto)",
     )
     add(
         "--status",
         type=parse_address,
         metavar="HOST:PORT",
-        help="serve a live page at /, the status at /status (JSON) and metrics at /metrics (Prometheus); PORT alone: for "
-        "this machine only. NOT PROTECTED: with any other host, everyone who can reach it can read the names and "
+        help="serve the live page at /, JSON status at /status and Prometheus metrics at /metrics. A PORT without a host "
+        "listens on localhost only. NOT PROTECTED: anyone who can connect can read the names and "
         "addresses of all peers",
     )
-    add("--json", action="store_true", help="print a JSON object per line")
+    add("--json", action="store_true", help="log one JSON object per line")
     add(
         "--round",
         type=number(0.01, 3600),
         default=1.0,
         metavar="SECONDS",
-        help="time between rounds, the same for all members; change it for experiments only (default: 1)",
+        help="time between polling rounds, which must be the same on all members; change it only for experiments (default: 1)",
     )
     add("--epoch", type=int, default=0, metavar="N", help="the epoch to start in (default: 0)")
     add(
         "--advance-epoch",
         type=partial(_text, filled="it is recorded as the reason for the new epoch"),
         metavar="REASON",
-        help="begin a new epoch as soon as there is a quorum, to recover from timestamps of the future. Read the "
-        "runbook first, and do not use it in a service that restarts by itself",
+        help="start a new epoch as soon as there is a quorum, to recover from timestamps from the future. Read "
+        "docs/runbook-wrong-clock.md first. Never use this in a service that restarts automatically",
     )
 
 
