@@ -1,4 +1,9 @@
-"""A hybrid logical clock for Python services, with clock synchronisation between them."""
+"""A hybrid logical clock (HLC) for Python services, with clock synchronisation between them.
+
+Start with ``Clock``, which issues and merges ``Timestamp`` values. ``Clock.open`` shares one clock between the processes of a
+host, ``Flock`` synchronises clocks across hosts, and ``EventBuffer`` is a queue that returns events in timestamp order.
+``BACKEND`` is ``"compiled"`` or ``"pure"``, depending on the implementation in use.
+"""
 
 from flocktime._backend import BACKEND, Clock, Timestamp
 from flocktime._common.clockbound import ClockBoundError

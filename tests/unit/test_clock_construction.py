@@ -188,7 +188,7 @@ def test_an_argument_without_a_name_is_answered_with_the_right_call() -> None:
     for value, example in (("mill", "mill"), (5, "orders"), ("m" * 99, "orders")):
         with pytest.raises(TypeError) as refused:
             create(value)
-        assert str(refused.value) == f"Clock() takes only arguments with a name, such as Clock(name='{example}')"
+        assert str(refused.value) == f"Clock() takes only keyword arguments, such as Clock(name='{example}')"
 
 
 @needs_compiled_backend

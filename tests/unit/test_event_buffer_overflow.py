@@ -195,8 +195,8 @@ def test_a_batch_with_timestamps() -> None:
     buffer, _ = manual_buffer(4)
     given = [stamp(5), stamp(3), stamp(4)]
     wrong: list[tuple[Any, type[Exception], str]] = [
-        (given[:2], ValueError, "timestamps must be as many as the events: 2 for 3"),
-        ([*given, given[0]], ValueError, "timestamps must be as many as the events: 4 for 3"),
+        (given[:2], ValueError, "timestamps must have one entry per event, got 2 for 3 events"),
+        ([*given, given[0]], ValueError, "timestamps must have one entry per event, got 4 for 3 events"),
         ([given[0], None, given[1]], TypeError, "timestamps must hold Timestamp, not NoneType"),
         ([given[0], given[1], 5], TypeError, "timestamps must hold Timestamp, not int"),
         (5, TypeError, "not iterable"),

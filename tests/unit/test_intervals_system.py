@@ -171,6 +171,6 @@ def test_a_flock_without_an_error_bound(tmp_path: Path) -> None:
 def test_clockbound_is_refused_on_windows(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
     """The error names the remedy."""
     monkeypatch.delattr(os, "pread", raising=False)
-    with pytest.raises(ClockBoundError, match="needs Linux. Leave out clockbound=") as refused:
+    with pytest.raises(ClockBoundError, match="needs Linux. Omit clockbound=") as refused:
         Clock(clockbound=tmp_path / "shm0")
     assert refused.value.reason == "unsupported"

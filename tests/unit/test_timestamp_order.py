@@ -125,7 +125,7 @@ def test_no_difference_across_epochs(left: int, right: int) -> None:
     with pytest.raises(EpochError) as caught:
         _ = stamp(NOW_US, epoch=left) - stamp(NOW_US, epoch=right)
     assert str(caught.value) == (
-        f"there is no time between timestamps of epochs {left} and {right}: clocks were corrected in between"
+        f"there is no time between timestamps of epochs {left} and {right}: physical times are comparable only within one epoch"
     )
     assert (caught.value.epoch, caught.value.proposed, caught.value.remote) == (left, right, None)
 

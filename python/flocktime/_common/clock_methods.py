@@ -64,18 +64,19 @@ class ClockMethods(Single):
         def _set_timer_slack(ns: int) -> int: ...
 
     def now_after(self, stored: Timestamp | None) -> Timestamp:
-        """Issue a timestamp that is greater than one from your own storage, such as a database row or a cache entry.
+        """Issue a timestamp that is greater than a timestamp from your own storage, such as a database row or a cache entry.
 
-        Unlike ``update``, it refuses no timestamp and counts nothing against a peer. The clock merges ``stored`` only if
-        it is within the drift limit and not in a later epoch. Otherwise the clock stays with its own time, and the result
-        is ``stored`` plus one count, with a random node id. Later timestamps of this clock can then be smaller than the result.
+        Unlike ``update``, this method never rejects a timestamp and never records a peer as rejected. It merges ``stored`` only
+        if ``stored`` is within the drift limit and not from a later epoch. Otherwise the clock keeps its own time, and the
+        result is ``stored`` with its logical counter incremented and a random node id. In that case, the clock's later
+        timestamps can be smaller than the result.
 
         Args:
-            stored: the timestamp to follow. With ``None``, for a row that does not exist yet, the call equals ``now``.
+            stored: The stored timestamp. Pass ``None`` for a row that does not exist yet, which is equivalent to ``now``.
 
         Raises:
-            InvalidTimestamp: ``stored`` has the last count of the last epoch, so that no timestamp can follow it.
-            ClockError: as for ``now``.
+            InvalidTimestamp: ``stored`` has the maximum epoch, time and counter, so no greater timestamp can follow it.
+            ClockError: See ``now``.
 
         >>> clock = Clock()
         >>> stored = clock.now() + timedelta(days=9000)
@@ -101,11 +102,10 @@ class ClockMethods(Single):
         return limit is None or self.offset_of(ts) <= limit
 
     def interval(self) -> Interval:
-        """Return the interval that contains true time (UTC).
+        """Return an uncertainty interval that contains true time (UTC), like ``TT.now()`` in TrueTime.
 
-        The error bound comes from the flock that the clock follows, if that has one; else from ``clockbound``; else
-        from the kernel (``adjtimex``); else from the source. If none of them knows it, the status is ``"unknown"`` and
-        the interval has no ends.
+        The error bound comes from the first available provider: the clock's flock, ClockBound, the kernel (``adjtimex``), or
+        the time source. If no bound is known, the status is ``"unknown"``, and ``earliest`` and ``latest`` are ``None``.
 
         Returns:
             An interval that contained true time at some moment during the call.
@@ -119,38 +119,38 @@ class ClockMethods(Single):
         return self._interval(self._bounded_reading(), self.epoch)
 
     def after(self, ts: Timestamp) -> bool:
-        """Whether true time is certainly past ``ts``. False if no error bound is known.
+        """Return whether ``ts`` is certainly in the past. The result is ``False`` if no error bound is known.
 
         Raises:
-            EpochError: ``ts`` has another epoch than the clock.
+            EpochError: ``ts`` is from a different epoch than the clock.
         """
         return _left_ns(self._reading_for(ts), ts) == 0
 
     def before(self, ts: Timestamp) -> bool:
-        """Whether true time has certainly not reached ``ts``. False if no error bound is known.
+        """Return whether ``ts`` is certainly in the future. The result is ``False`` if no error bound is known.
 
         Raises:
-            EpochError: ``ts`` has another epoch than the clock.
+            EpochError: ``ts`` is from a different epoch than the clock.
         """
         wall_ns, bound = self._reading_for(ts)
         return bound is not None and wall_ns + bound[0] <= (ts.physical_us - 1) * 1000
 
     def wait_until(self, ts: Timestamp, timeout: float | timedelta | None = None) -> Interval:
-        """Wait until true time is certainly past ``ts``: the commit wait of TrueTime.
+        """Block until ``ts`` is certainly in the past. This is the commit wait of Spanner and TrueTime.
 
-        The call never returns early. Other threads and greenlets run while it waits, and signals are handled.
+        The call never returns early. While it waits, other threads and greenlets run, and signals are handled.
 
         Args:
-            ts: a timestamp of the clock's epoch.
-            timeout: the longest wait, in seconds or as ``timedelta``; ``None`` for no limit.
+            ts: A timestamp from the clock's current epoch.
+            timeout: The longest time to wait, in seconds or as a ``timedelta``. ``None`` waits indefinitely.
 
         Returns:
-            An interval that lies after ``ts``.
+            An interval that lies entirely after ``ts``.
 
         Raises:
-            WaitTimeout: ``ts`` has not passed within the timeout.
-            TimeUnknown: no error bound is known, so that the wait would never end.
-            EpochError: ``ts`` has another epoch than the clock.
+            WaitTimeout: The timeout expired before ``ts`` had certainly passed.
+            TimeUnknown: No error bound is known, so the wait could never end.
+            EpochError: ``ts`` is from a different epoch than the clock.
 
         >>> source = SkewedSource()
         >>> source.set_error_bound(0.001)
@@ -180,9 +180,9 @@ class ClockMethods(Single):
         return self._interval(reading, ts.epoch)
 
     async def wait_until_async(self, ts: Timestamp, timeout: float | timedelta | None = None) -> Interval:
-        """``wait_until`` for ``asyncio``: other tasks run while this one waits.
+        """Like ``wait_until``, but for ``asyncio``. Other tasks run during the wait.
 
-        The last milliseconds are spent in a thread of the event loop's executor, because timers of a loop are less exact.
+        The last 3 ms are spent in a thread of the event loop's executor, because the loop's timers are not precise enough.
         """
         import asyncio  # takes longer to import than this package
 
@@ -223,7 +223,7 @@ class ClockMethods(Single):
         reading = self._reading_for(ts)
         left_ns = _left_ns(reading, ts)
         if left_ns is None:
-            why = f": {KERNEL_REFUSES}." if self._is_refused() else ". docs/clock.md#error-bounds says how to get one."
+            why = f": {KERNEL_REFUSES}." if self._is_refused() else ". See docs/error-bounds.md for how to get one."
             raise TimeUnknown(f"cannot wait for {ts}: no error bound is known for this clock{why}", timestamp=ts)
         return reading, left_ns
 

@@ -38,12 +38,12 @@ _MOST_DRIFT_PPB = 1_000_000_000
 
 
 class ClockBoundError(_FileError):
-    """The file of a ClockBound daemon cannot be used.
+    """The shared memory file of a ClockBound daemon cannot be used.
 
     Attributes:
-        path: the file.
-        reason: ``"os"`` (the operating system refuses), ``"size"``, ``"foreign"`` (another kind of file), ``"version"``,
-            ``"unwritten"`` (the daemon has not written it yet), ``"unsettled"`` (the daemon does not finish writing),
+        path: The path of the file.
+        reason: ``"os"`` (a system call failed), ``"size"``, ``"foreign"`` (not a ClockBound file), ``"version"``,
+            ``"unwritten"`` (the daemon has not written it yet), ``"unsettled"`` (the daemon is stuck in a write),
             ``"damaged"`` or ``"unsupported"`` (on Windows).
     """
 
@@ -143,7 +143,7 @@ def _clockbound(path: str | os.PathLike[str], why: str, number: int = 0) -> Cloc
         "unwritten": "the daemon has not written it yet",
         "unsettled": "the daemon does not finish writing it",
         "damaged": "it contains impossible values",
-        "unsupported": "ClockBound needs Linux. Leave out clockbound=, or use a source with error_ns()",
+        "unsupported": "ClockBound needs Linux. Omit clockbound=, or use a source with error_ns()",
     }[why]
     errno = number if why == "os" and number else None
     return ClockBoundError(f"cannot use the ClockBound file {path}: {complaint}", path=path, reason=why, errno=errno)

@@ -15,19 +15,19 @@ MAX_RATE_PPM = 1e6
 
 
 class Correction(NamedTuple):
-    """How to correct a clock until the next round, one second later.
+    """The adjustment to apply to a clock until the next round, one second later.
 
     Attributes:
-        offset_us: the flock's time minus this clock.
-        jump_us: add this to the clock at once; 0.0: no jump.
-        slew_ppm: run faster by this until the next round, to remove the offset.
-        rate_ppm: run faster by this from now on, to keep the flock's rate.
-        median_us: the median of all clocks minus this one.
-        gate_us: votes farther than this from the median do not count.
-        error_us: the size of the offset plus the median error of the votes that count.
-        quorum: at least three votes, and most of all clocks within the drift limit of the median.
-        undecided: the clocks are too far apart to tell which ones are right. Nothing is corrected.
-        outside: for each vote, whether it did not count.
+        offset_us: The flock's time minus this clock's time.
+        jump_us: The step to add to the clock immediately, or 0.0 for no step.
+        slew_ppm: How much faster to run until the next round, in order to remove the offset.
+        rate_ppm: How much faster to run from now on, in order to match the flock's rate.
+        median_us: The median of all clocks minus this clock's time.
+        gate_us: The outlier threshold. Votes further than this from the median are discarded.
+        error_us: The absolute offset plus the median error of the accepted votes.
+        quorum: Whether there are at least three votes, and most clocks are within the drift limit of the median.
+        undecided: Whether the clocks are too far apart to tell which are right. If so, nothing is corrected.
+        outside: For each vote, whether it was discarded as an outlier.
     """
 
     offset_us: float

@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
 
 class ClockError(Exception):
-    """Base of all errors of clocks, timestamps and flocks. The clock is as it was before the call."""
+    """Base class of all errors from clocks, timestamps and flocks. The failed call leaves the clock's time unchanged."""
 
     def __init__(self, message: str, **evidence: Any) -> None:
         super().__init__(message)
@@ -27,13 +27,13 @@ class ClockError(Exception):
 
 
 class InvalidTimestamp(ClockError, ValueError):
-    """A value is not a timestamp: bytes or text are malformed, or a field is out of range.
+    """A value is not a valid timestamp, because its bytes or text are malformed or a field is out of range.
 
     Attributes:
-        form: the expected form: ``"fields"``, ``"bytes"``, ``"hex"``, ``"str"``, ``"int"``, ``"datetime"``, ``"uuid"``,
-            ``"json"`` or ``"header"``.
-        reason: what is wrong.
-        position: index of the first wrong byte or character, or ``None``.
+        form: The expected format, which is ``"fields"``, ``"bytes"``, ``"hex"``, ``"str"``, ``"int"``, ``"datetime"``,
+            ``"uuid"``, ``"json"`` or ``"header"``.
+        reason: A description of the problem.
+        position: The index of the first invalid byte or character, or ``None``.
     """
 
     form: str = ""
@@ -42,10 +42,10 @@ class InvalidTimestamp(ClockError, ValueError):
 
 
 class TimestampRefused(ClockError):
-    """Base of all errors by which a clock refuses a remote timestamp.
+    """Base class of ``DriftError``, ``EpochError`` and ``NodeCollision``, which a clock raises to reject a received timestamp.
 
     Attributes:
-        remote: the refused timestamp, or ``None`` if the error is about something else.
+        remote: The rejected timestamp, or ``None`` if the error is not about a received timestamp.
     """
 
     remote: Timestamp | None = None
@@ -53,19 +53,31 @@ class TimestampRefused(ClockError):
 
     @property
     def node(self) -> int | None:
-        """The node that issued the refused timestamp, or ``None``."""
+        """The node id in the rejected timestamp, or ``None``."""
         return None if self.remote is None else self.remote.node
 
 
 class DriftError(TimestampRefused, ValueError):
-    """A remote timestamp is further ahead than the drift limit allows.
+    """A received timestamp is too far in the future: the clock skew between two hosts exceeds the drift limit.
 
-    The node in the timestamp may not be the origin of the wrong time: a clock also adopts the time of other clocks.
+    ``Clock.update`` raises this error if a timestamp is more than ``max_drift`` (0.5 s by default) ahead of the receiver's own
+    time. For example, at 12:00:00.0 a clock accepts 12:00:00.5 and rejects 12:00:00.6. Timestamps in the past are never
+    rejected for their age. The rejected timestamp is not merged, so later events may sort before the message.
+
+    Either the sender's clock is ahead, or the receiver's clock is behind. To fix the error:
+
+    1. Find the wrong clock. If only one node is rejected, check that node's host first, although it may only have passed on a
+       time from another clock. If many nodes are rejected (``clock.stats().suspects_itself``), check this host first.
+    2. Correct that host's time, usually by repairing NTP. See ``docs/runbook-wrong-clock.md``.
+    3. If your hosts normally differ by this much, synchronise them with a ``Flock``, or raise ``max_drift``. A larger limit
+       lets one fast clock move all timestamps ahead by that amount.
+
+    To handle such timestamps without an exception, set ``on_drift``. See "The drift limit" in ``docs/clock.md``.
 
     Attributes:
-        remote: the refused timestamp.
-        offset: how far it leads this clock's time, a ``timedelta``.
-        limit: the drift limit, inclusive.
+        remote: The rejected timestamp. ``error.node`` is its node id.
+        offset: How far the timestamp is ahead of the receiver's time, as a ``timedelta``.
+        limit: The drift limit, as a ``timedelta``. An offset equal to the limit is accepted.
     """
 
     offset: timedelta | None = None
@@ -74,12 +86,15 @@ class DriftError(TimestampRefused, ValueError):
 
 
 class EpochError(TimestampRefused):
-    """An epoch was refused, or timestamps of two epochs were compared in time.
+    """The clock rejected a change of epoch, or an operation needs two timestamps from the same epoch.
+
+    ``Clock.update`` accepts only the next epoch, at most once per minute. If the higher epoch is correct, start the service
+    with ``Clock(epoch=...)``, or pass ``trusted=True``. Subtracting timestamps of different epochs also raises this error.
 
     Attributes:
-        remote: the timestamp that proposed the epoch, or ``None``.
-        epoch: the current epoch, which stays.
-        proposed: the refused epoch.
+        remote: The timestamp that carried the rejected epoch, or ``None``.
+        epoch: The current epoch, which has not changed.
+        proposed: The rejected epoch.
     """
 
     epoch: int | None = None
@@ -88,13 +103,13 @@ class EpochError(TimestampRefused):
 
 
 class NodeCollision(TimestampRefused):
-    """A remote timestamp carries this clock's own node, but lies above everything that this clock has issued.
+    """A received timestamp has this clock's own node id, but is greater than every timestamp that this clock has issued.
 
-    Another clock uses the same node id, or this process has restarted without its latest timestamp (``Clock(last=...)``).
+    Either another clock uses the same node id, or this process restarted without ``Clock(last=...)``.
 
     Attributes:
-        remote: the refused timestamp.
-        last: the latest timestamp of this clock.
+        remote: The rejected timestamp.
+        last: This clock's latest timestamp.
     """
 
     last: Timestamp | None = None
@@ -102,12 +117,12 @@ class NodeCollision(TimestampRefused):
 
 
 class ForkedClock(ClockError):
-    """A clock with a fixed node was used in a forked child, where it would repeat its parent's timestamps.
+    """A clock with an explicit node id was used in a forked child, where it could repeat the parent's timestamps.
 
-    Create a clock in the child, or call ``clock.reset(reason=...)`` there, which draws a new node.
+    Create a new clock in the child, or call ``clock.reset(reason=...)`` there to get a new node id.
 
     Attributes:
-        node: the node, which belongs to the parent.
+        node: The node id, which belongs to the parent process.
     """
 
     node: int | None = None
@@ -133,41 +148,52 @@ class _FileError(ClockError, OSError):
 
 
 class NotReady(ClockError):
-    """This clock's flock has not synchronised yet, and the clock refuses to issue timestamps until then.
+    """The clock's flock has not synchronised yet, and ``until_ready="raise"`` forbids timestamps until it has.
 
-    Call ``flock.ready()`` before you need the first timestamp.
+    Call ``flock.ready()`` at startup to wait for synchronisation.
     """
 
 
 class FlockError(ClockError):
-    """The flock member of this process cannot do what was asked: an address is in use, for example, or the member is stopped."""
+    """A flock operation failed, for example because the address is already in use or the member has stopped."""
 
 
 class InvalidKey(FlockError, ValueError):
-    """A cluster key is malformed, or the keys do not go together. The message never contains a secret."""
+    """A cluster key is malformed, or the given keys cannot be used together. The message never contains a secret."""
 
 
 class HeaderError(FlockError, ValueError):
-    """A flock header was refused. Only the counters in ``flock.status()`` have changed.
+    """A flock header was rejected. Only the counters in ``flock.status()`` have changed.
 
     Attributes:
-        reason: ``"malformed"``, ``"version"``, ``"unknown_key"``, ``"unauthenticated"`` (not signed), ``"forged"`` (the
-            signature is wrong), ``"replayed"`` (received before), ``"own"`` (this member sent it), ``"not_received"``
-            (a reply to a header that was not accepted), ``"busy"`` (too many unknown senders at once) or
-            ``"receiver_name"`` (the receiver's name is empty or too long).
+        reason: One of the following values.
+
+            - ``"malformed"``: the header is not a flock packet.
+            - ``"version"``: the header has a different major version.
+            - ``"unknown_key"``: this member does not have the signing key.
+            - ``"unauthenticated"``: the header is not signed.
+            - ``"forged"``: the signature is invalid.
+            - ``"replayed"``: the header was already received.
+            - ``"own"``: this member sent the header itself.
+            - ``"not_received"``: you replied to a header that was not accepted.
+            - ``"busy"``: there are too many unknown senders at once.
+            - ``"receiver_name"``: the receiver's name is empty or too long.
     """
 
     reason: str = ""
 
 
 class CompiledBackendRequired(ClockError):
-    """This is the pure-Python backend, which has no flocks, host pages and simulator. The message says what to install."""
+    """Flocks, host pages and the simulator need the compiled backend, but the pure-Python backend is in use.
+
+    The message explains what to install.
+    """
 
 
 class SourceError(ClockError):
-    """A time source written in Python returned something else than ``int`` nanoseconds.
+    """A custom time source returned something other than nanoseconds as an ``int``.
 
-    Exceptions that the source raises are passed on unchanged.
+    Exceptions that the source itself raises propagate unchanged.
     """
 
 
@@ -207,7 +233,7 @@ def no_timestamp_message(complaint: str, value: object) -> str:
 def unnamed_node_error(value: object) -> TypeError:
     """``Clock`` was called with an argument that has no name."""
     example = ascii(value) if isinstance(value, str) and len(value) <= 64 else "'orders'"
-    return TypeError(f"Clock() takes only arguments with a name, such as Clock(name={example})")
+    return TypeError(f"Clock() takes only keyword arguments, such as Clock(name={example})")
 
 
 def clean(text: str) -> str:
@@ -301,7 +327,8 @@ def epoch_error(why: str, epoch: int, proposed: int, remote: Any = None, wait_s:
         "If the timestamp is right, pass trusted=True to Clock.update.",
         "force": f"advancing from epoch {epoch} to {proposed} without a quorum needs force=True",
         "top": f"epoch {epoch} is the last one",
-        "subtraction": f"there is no time between timestamps of epochs {epoch} and {proposed}: clocks were corrected in between",
+        "subtraction": f"there is no time between timestamps of epochs {epoch} and {proposed}: physical times are comparable "
+        "only within one epoch",
     }[why]
     return EpochError(message, remote=remote, epoch=epoch, proposed=proposed)
 
@@ -339,8 +366,8 @@ _HEADER_REASONS = {
     "forged": "its signature is wrong",
     "replayed": "it was received before",
     "own": "this member sent it",
-    "not_received": "it was not accepted before, or too long ago",
-    "busy": "too many unknown senders at once have not proved their address yet",
+    "not_received": "you can reply only to a header that this member has recently accepted",
+    "busy": "too many unknown senders are waiting to have their address verified",
 }
 
 

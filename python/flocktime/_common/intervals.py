@@ -20,23 +20,24 @@ if TYPE_CHECKING:
 
 #: Why the kernel does not tell the error bound of the OS clock to some processes.
 KERNEL_REFUSES = (
-    "this process may not call adjtimex, which tells the error of the OS clock. "
-    "Emulators and sandboxes may not have that call. In a unit of systemd, allow adjtimex and clock_adjtime in "
+    "this process may not call adjtimex, which reports the error bound of the OS clock. "
+    "Emulators and sandboxes may not support that call. In a systemd unit, allow adjtimex and clock_adjtime in "
     "SystemCallFilter=, and remove ProtectClock=yes"
 )
 
 
 class Interval(_Snapshot):
-    """An interval that contained true time (UTC) at some moment while ``clock.interval()`` ran.
+    """An uncertainty interval that contained true time (UTC) at some moment during the call to ``Clock.interval()``.
+
+    Both ends are rounded outwards to whole microseconds. Each is the smallest timestamp of its microsecond in the clock's epoch.
 
     Attributes:
-        earliest: the earliest possible time, as the smallest timestamp of its microsecond in the clock's epoch, or
-            ``None``.
-        latest: the latest possible time, likewise.
-        status: ``"synchronised"``; ``"holdover"``: the clock has lost its reference, and the error bound grows;
-            ``"unknown"``: no error bound is known.
-        bound_source: where the error bound comes from: ``"flock"``, ``"clockbound"``, ``"system"`` (the kernel) or
-            ``"source"``; or ``None``.
+        earliest: The earliest possible true time, or ``None`` if no error bound is known.
+        latest: The latest possible true time, or ``None`` if no error bound is known.
+        status: ``"synchronised"``, ``"holdover"`` (the clock has lost its reference, so the error bound is growing) or
+            ``"unknown"`` (no error bound is known).
+        bound_source: The provider of the error bound, which is ``"flock"``, ``"clockbound"``, ``"system"`` (the kernel),
+            ``"source"`` or ``None``.
     """
 
     earliest: Timestamp | None
@@ -49,7 +50,7 @@ class Interval(_Snapshot):
 
     @property
     def width(self) -> timedelta | None:
-        """From the earliest to the latest possible time, a ``timedelta``; or ``None``."""
+        """The difference ``latest - earliest``, or ``None`` if no error bound is known."""
         return None if self.earliest is None or self.latest is None else self.latest - self.earliest
 
     def __hash__(self) -> int:  # type: ignore[override]  # other snapshots have none
@@ -57,21 +58,21 @@ class Interval(_Snapshot):
 
 
 class TimeUnknown(ClockError):
-    """No error bound is known for the clock, so a timestamp never certainly passes.
+    """A commit wait is impossible because the clock has no error bound. ``docs/error-bounds.md`` explains how to get a bound.
 
     Attributes:
-        timestamp: the timestamp to wait for.
+        timestamp: The timestamp that the call was asked to wait for.
     """
 
     timestamp: Timestamp | None = None
 
 
 class WaitTimeout(ClockError, TimeoutError):
-    """A timestamp has not certainly passed within the timeout of a wait.
+    """A commit wait timed out before its timestamp was certainly in the past.
 
     Attributes:
-        timestamp: the timestamp to wait for.
-        left: how much longer the wait would have taken, a ``timedelta``.
+        timestamp: The timestamp that the call was waiting for.
+        left: How much longer the wait would have taken, as a ``timedelta``.
     """
 
     timestamp: Timestamp | None = None

@@ -15,26 +15,39 @@ if TYPE_CHECKING:
 
 
 class PageError(_FileError):
-    """A host page cannot be used. It was not changed. An ``OSError`` with ``errno`` and ``filename``, if they are known.
+    """A host page cannot be used. The file has not been modified.
+
+    This is an ``OSError``, with ``errno`` and ``filename`` set if they are known. ``docs/host-page-reference.md`` lists the
+    remedy for each reason.
 
     Attributes:
-        path: the file.
-        reason: ``"os"`` (the operating system refuses), ``"size"``, ``"foreign"`` (not a page), ``"version"``,
-            ``"damaged"``, ``"copied"`` (a copy or a restored backup), ``"busy"`` (another process does not finish
-            writing), ``"unshared"`` (other processes use the page, and this one does not see their memory), ``"taken"``
-            (another flock member publishes on the page), ``"shared"`` (other processes use the node id) or
-            ``"unsupported"``.
+        path: The path of the host page.
+        reason: One of the following values.
+
+            - ``"os"``: a system call failed.
+            - ``"size"``: the file is empty or has the wrong size.
+            - ``"foreign"``: the file is not a host page.
+            - ``"version"``: the file has a later format version.
+            - ``"damaged"``: the header or both lease records are corrupt.
+            - ``"copied"``: the file is a copy or a restored backup.
+            - ``"busy"``: another process is stuck in a write.
+            - ``"unshared"``: this process cannot access the shared memory of the other processes.
+            - ``"taken"``: another flock member already publishes on the host page.
+            - ``"shared"``: ``reset`` was called, but other processes share the node id.
+            - ``"unsupported"``: the operating system or CPU does not support host pages.
     """
 
 
 class LeaseExpired(ClockError):
-    """A timestamp is beyond the lease of its host page, and the lease was not renewed in time.
+    """The lease of a host page ran out before it could be renewed, usually because the disk is stalled, full or failing.
+
+    The clock issues timestamps again as soon as a renewal succeeds.
 
     Attributes:
-        path: the file of the page.
-        timestamp: the timestamp that was not issued.
-        bound: the end of the lease. All timestamps of the page are below it.
-        errno: the error number of the latest renewal, or ``None`` if it is only late.
+        path: The path of the host page.
+        timestamp: The timestamp that could not be issued.
+        bound: The end of the lease. All timestamps of the host page are below it.
+        errno: The error number of the latest renewal, or ``None`` if the renewal is late but has not failed.
     """
 
     path: str | None = None
@@ -47,17 +60,17 @@ def page_error(path: str, why: str, what: str, number: int) -> PageError:
     damaged = "its header is damaged" if what == "header" else "both of its lease records are damaged"
     failure = f"{what} failed: {os.strerror(number)}" if number else f"{what} failed"
     complaint = {
-        "os": "its folder does not exist" if (what, number) == ("creating it", ENOENT) else failure,
+        "os": "its directory does not exist" if (what, number) == ("creating it", ENOENT) else failure,
         "size": "it is empty" if number == 0 else f"it has {number} bytes instead of 12288 or 16384",
         "foreign": "it is not a host page of flocktime",
-        "version": f"its format has major version {number}, and this flocktime reads version 1. Use a later flocktime",
+        "version": f"its format has major version {number}, and this flocktime reads version 1. Upgrade flocktime",
         "damaged": f"{damaged}. Remove the file to start with a new node id",
         "copied": "it is a copy or a restored backup, so newer timestamps may exist. Remove the file to start with a new node id",
-        "busy": f"process {number} does not finish writing to it. Continue or end that process",
+        "busy": f"process {number} does not finish writing to it. Resume that process (kill -CONT) or kill it",
         "unshared": "other processes use it, and this one has no access to their shared memory in /dev/shm. Give their "
-        "containers the same /dev/shm and their users the same group, or end the other processes",
-        "taken": f"process {number} already publishes time on it; only one flock member per host may",
-        "unsupported": f"it needs {what}. Without a page, give each process a Clock or a Flock of its own",
+        "containers the same /dev/shm and their users the same group, or stop the other processes",
+        "taken": f"process {number} already publishes time on it. Run only one flock member per host page",
+        "unsupported": f"it needs {what}. Instead of a host page, give each process its own Clock or Flock",
     }[why]
     errno = number if why == "os" and number else None
     return PageError(f"cannot use the host page {path}: {complaint}", path=path, reason=why, errno=errno)
@@ -74,7 +87,7 @@ def lease_expired_error(path: str, timestamp: Timestamp, bound: Timestamp, errno
 def shared_error(path: str, node: int) -> PageError:
     message = (
         f"cannot reset the clock of the host page {path}, because all processes that open it use its node id {node:012x}. "
-        "Advance the epoch, or stop them and remove the file. In tests, use a clock without a host page"
+        "Advance the epoch, or stop those processes and remove the file. In tests, use a clock without a host page"
     )
     return PageError(message, path=path, reason="shared")
 
@@ -102,12 +115,12 @@ def _notice(verdict: str, followed_us: int, os_ahead_us: int) -> str:
         "flock": "timestamps follow the flock now",
         "set back": f"the OS clock was set back by {distance}. Timestamps do not go back, so they may be ahead of it",
         "held": f"the OS clock has jumped {distance} ahead. Timestamps keep the host page's own time (discipline "
-        '"page") until the step has lasted for 60 s, or a time service confirms it. If it is a mistake, set the clock right',
+        '"page") until the step has lasted for 60 s, or a time service confirms it. If it is a mistake, correct the OS clock',
         "unconfirmed": f"the OS clock has jumped {distance} ahead. Timestamps keep the host page's own time (discipline "
-        '"page"), because a step of more than an hour needs a time service that confirms it. Set the clock right, or '
-        "synchronise it",
+        '"page"), because a step of more than an hour must be confirmed by a time service. Correct the OS clock, or '
+        "synchronise it with NTP",
         "flock kept": f"no synchronised flock member publishes, and the OS clock is {distance} {side} the flock's last "
-        'time. Timestamps continue the flock\'s time (discipline "page"). Start the member, or set the OS clock right',
+        'time. Timestamps continue the flock\'s time (discipline "page"). Start the member, or correct the OS clock',
     }[verdict]
 
 

@@ -33,31 +33,32 @@ class _Snapshot:
 
 
 class ClockStats(_Snapshot):
-    """A snapshot of a clock's counters.
+    """A snapshot of a clock's counters, returned by ``Clock.stats()``.
 
-    Counters start at zero when the clock is created, and never decrease. A forked child continues from its parent's.
-    Other threads may count on while the snapshot is taken, but each number is exact.
+    Counters start at zero and never decrease. A forked child starts with its parent's values. Each value is exact, but if other
+    threads use the clock, the values may be from slightly different moments.
 
     Attributes:
-        carries: how often 4,096 timestamps within one microsecond carried into ``physical_us``.
-        backward_jumps: how often the source moved back against monotonic time. ``docs/clock.md`` has the threshold.
-        forward_jumps: how often the source moved ahead against monotonic time.
-        readings_out_of_range: readings before 1970 or after 2112. The clock used the nearest one inside.
-        refused_drift: remote timestamps refused with ``DriftError``.
-        refused_epoch: remote timestamps refused with ``EpochError``.
-        refused_collision: remote timestamps refused with ``NodeCollision``.
-        adopted_beyond_limit: remote timestamps merged beyond the drift limit (``on_drift="adopt"``).
-        ignored: remote timestamps not merged (``on_drift="ignore"``).
-        clamped: remote timestamps merged up to the drift limit (``on_drift="clamp"``).
-        collisions_adopted: remote timestamps merged although they have this clock's node (``on_collision="adopt"``).
-        epochs_adopted: steps to a higher epoch that a message brought.
-        epochs_advanced: calls of ``advance_epoch``.
-        resets: calls of ``reset``.
-        forks: how often the clock took a new node id after a fork.
-        last_reset: the reason given to the latest ``reset``, or ``None``.
-        last_advance: the reason given to the latest ``advance_epoch``, or ``None``.
-        refused_nodes: up to sixteen nodes refused for drift within the last ten minutes, the latest last.
-        suspects_itself: there are three or more refused nodes. A clock that refuses most peers is probably wrong itself.
+        carries: How often the logical counter overflowed into ``physical_us``, after 4,096 timestamps in one microsecond.
+        backward_jumps: How often the time source was stepped back. See ``docs/clock-reference.md`` for the threshold.
+        forward_jumps: How often the time source was stepped forward.
+        readings_out_of_range: Readings before 1970 or after 2112, which the clock clamped to that range.
+        refused_drift: Received timestamps that were rejected with ``DriftError``.
+        refused_epoch: Received timestamps that were rejected with ``EpochError``.
+        refused_collision: Received timestamps that were rejected with ``NodeCollision``.
+        adopted_beyond_limit: Timestamps that exceeded the drift limit and were merged anyway (``on_drift="adopt"``).
+        ignored: Timestamps that exceeded the drift limit and were not merged (``on_drift="ignore"``).
+        clamped: Timestamps that were merged only as far as the drift limit (``on_drift="clamp"``).
+        collisions_adopted: Timestamps that were merged despite a node id collision (``on_collision="adopt"``).
+        epochs_adopted: How often a message moved the clock to a higher epoch.
+        epochs_advanced: Successful calls to ``advance_epoch``.
+        resets: Calls to ``reset``.
+        forks: How often the clock took a new node id after a fork.
+        last_reset: The reason passed to the latest ``reset``, or ``None``.
+        last_advance: The reason passed to the latest ``advance_epoch``, or ``None``.
+        refused_nodes: Up to 16 node ids that were rejected with ``DriftError`` in the last ten minutes, most recent last.
+        suspects_itself: Whether ``refused_nodes`` has three or more entries. A clock that rejects most peers is probably
+            wrong itself.
     """
 
     carries: int
@@ -86,20 +87,20 @@ class ClockStats(_Snapshot):
 
 
 class BufferStats(_Snapshot):
-    """A snapshot of an event buffer's counters.
+    """A snapshot of an event buffer's counters, returned by ``EventBuffer.stats()``.
 
-    ``pushed == drained + dropped + rejected + inside`` holds while no call is in progress. During calls of other
-    threads, the numbers may be of slightly different moments.
+    ``pushed == drained + dropped + rejected + inside`` holds while no call is in progress. If other threads are using the
+    buffer, the values may be from slightly different moments.
 
     Attributes:
-        pushed: events that were given to ``push``, whether the buffer accepted them or not.
-        drained: events that were taken out.
-        dropped: events that were dropped to make room (``overflow="drop_oldest"``).
-        rejected: events that were refused. The exception has them.
-        inside: events that are in the buffer.
-        high_water: the largest number of events that were inside at once.
-        capacity: how many events fit.
-        closed: the buffer accepts no more events.
+        pushed: Events that were passed to ``push``, whether or not the buffer accepted them.
+        drained: Events that were dequeued.
+        dropped: Events that were dropped to make room (``overflow="drop_oldest"``).
+        rejected: Events that were rejected with an exception.
+        inside: Events that are currently in the buffer.
+        high_water: The largest number of events that the buffer has held at once.
+        capacity: The maximum number of events that the buffer can hold.
+        closed: Whether the buffer is closed.
     """
 
     pushed: int
@@ -113,38 +114,46 @@ class BufferStats(_Snapshot):
 
 
 class PageStatus(_Snapshot):
-    """A snapshot of a host page, as one of its processes sees it. Other processes may change the page at the same time.
+    """A snapshot of a host page as seen by this process, returned by ``Clock.page``.
+
+    Other processes may change the host page while the snapshot is taken.
 
     Attributes:
-        path: the file.
-        id: 32 hexadecimal digits that identify the page.
-        node: the node id of all its timestamps.
-        found: how this process found the page: ``"created"`` (there was none, and it was created), ``"attached"`` (in use
-            since the machine started: continues from the latest timestamp), ``"restarted"`` (the machine has restarted:
-            continues from the durable bound), ``"damaged"`` (the memory held no valid state: continues from the bound)
-            or ``"restored"`` (the machine has restarted, and another program has changed the file, for example a
-            backup: continues from that time).
-        damaged_record: which lease record was unreadable then, 0 or 1, or ``None``.
-        last: the latest timestamp of all processes; one of 1970 if there is none yet.
-        leased_until: the end of the lease, which is durable. All timestamps are below it.
-        lease: the length of the lease that this process requests.
-        sequence: the sequence number of the latest lease record.
-        writer: the id of the process that renewed the lease last.
-        renewals: how often this process has renewed the lease.
-        failures: how often the operating system refused this process a renewal.
-        errno: the error number of this process's latest renewal, or ``None``.
-        discipline: what the clocks of the page follow: ``"synchronised"`` (the flock), ``"stale"`` (the flock's last
-            line, without news for five rounds), ``"waiting"`` (the OS clock, until the publisher's flock has
-            synchronised; or nothing, if the publisher refuses until then), ``"detached"`` (the publisher has left, was
-            silent for a minute, or its records are damaged: the flock's last line until that is a minute old, then the
-            OS clock), ``"none"`` (the OS clock: no member has published since the machine started) or ``"page"`` (the
-            page's own time, because the OS clock has jumped ahead and is not believed yet, or contradicts the flock's
-            last time).
-        discipline_age: the age of the flock's line, or ``None`` if clocks follow no flock.
-        discipline_writer: the id of the process that published last, or ``None``.
-        discipline_damaged: how often this process found a published record with a wrong checksum. Such a record is
-            ignored.
-        error_bound: the error bound of the flock's time, or ``None`` if clocks follow no flock or no bound is known.
+        path: The path of the file.
+        id: The host page's identifier, as 32 hexadecimal digits.
+        node: The node id in all of its timestamps.
+        found: The state in which this process found the host page.
+
+            - ``"created"``: the file did not exist.
+            - ``"attached"``: it has been in use since boot. The clock resumed at the latest timestamp.
+            - ``"restarted"``: the machine has rebooted. The clock resumed at the persisted bound.
+            - ``"damaged"``: the shared memory was corrupt. The clock resumed at the persisted bound.
+            - ``"restored"``: another program, such as a backup tool, modified the file, and the machine has rebooted. The
+              clock resumed from the modification time.
+        damaged_record: The lease record (0 or 1) that was unreadable when the file was opened, or ``None``.
+        last: The latest timestamp of any process, or a timestamp in 1970 if none has been issued.
+        leased_until: The end of the lease, which is persisted on disk. All timestamps are below it.
+        lease: The lease duration that this process requests.
+        sequence: The sequence number of the latest lease record.
+        writer: The id of the process that last renewed the lease.
+        renewals: How often this process has renewed the lease.
+        failures: How often a renewal by this process failed with an operating system error.
+        errno: The error number of this process's latest renewal, or ``None``.
+        discipline: Which time the clocks follow.
+
+            - ``"none"``: the OS clock, because no flock member has published since boot.
+            - ``"waiting"``: the OS clock, until the member's flock has synchronised. With ``until_ready="raise"``, clocks
+              raise ``NotReady`` instead.
+            - ``"synchronised"``: the flock.
+            - ``"stale"``: the flock's last known time and rate, after five rounds without an update.
+            - ``"detached"``: the flock's last known time and rate until they are a minute old, then the OS clock. The member
+              has left, has been silent for a minute, or its records are corrupt.
+            - ``"page"``: the host page's own time. The OS clock has made an unconfirmed forward step, or disagrees with the
+              flock's last time.
+        discipline_age: The age of the flock's last known time and rate, or ``None`` if the clocks follow no flock.
+        discipline_writer: The id of the process that last published the flock's time, or ``None``.
+        discipline_damaged: How often this process ignored a published record because its checksum was wrong.
+        error_bound: The error bound of the flock's time, or ``None`` if there is no flock or no known bound.
     """
 
     path: str

@@ -25,10 +25,9 @@ def correction(
     os_offset_us: float = 0.0,
     max_drift: float | timedelta = 0.5,
 ) -> Correction:
-    """Calculate how to correct a clock from the clocks of its peers. Each member of a flock does this once a second.
+    """Calculate how to correct a clock, given its offsets to its peers. Each flock member does this once per second.
 
-    The offset is the mean of those clocks that are close to the median, so a minority of wrong clocks has little
-    influence::
+    The offset is the mean of the clocks that are close to the median, so a minority of wrong clocks has little influence::
 
         m      = median of 0 (this clock) and the offsets of the votes
         gate   = 3 * 1.4826 * median distance from m; at least 50 µs, at most 1 ms
@@ -36,24 +35,27 @@ def correction(
         slew   = 0.3 * offset per second, at most 500 ppm
         rate   = rate + 0.1 * (mean rate of the clocks - rate), at most 200 ppm
 
-    The gate is Hampel's identifier (1974), and the mean within it is that of approximate agreement (Dolev et al. 1986).
-    The gate also contains three of five clocks if they lie within 250 µs of m. A clock that was never synchronised uses
-    wider limits, and jumps if it is more than 1 ms away. Afterwards a clock never goes back; it jumps ahead only by more
-    than 128 ms, and only if its OS clock agrees with the quorum.
+    The gate is an outlier threshold (the Hampel identifier, 1974). Averaging within it follows approximate agreement (Dolev et
+    al. 1986). The gate is widened to include three in five clocks if they lie within 250 µs of m.
+
+    A clock that has never been synchronised uses wider limits, and is stepped if it is more than 1 ms off. A synchronised clock
+    is never stepped back. It is stepped forward only if it is more than 128 ms behind and its OS clock agrees with the quorum.
 
     Args:
-        votes: for each peer ``(offset_us, error_us, rate_ppm)``: the peer's clock minus this one, the error bound of that
-            offset, and how much faster the peer's clock runs than this oscillator, or ``None`` if that is unknown.
-        rate_ppm: the present rate correction of this clock, in parts per million.
-        synchronised: whether this clock has been synchronised before.
-        os_offset_us: the OS clock minus this clock.
-        max_drift: the drift limit in seconds: clocks farther apart than this do not belong together.
+        votes: One tuple ``(offset_us, error_us, rate_ppm)`` per peer. ``offset_us`` is the peer's clock minus this clock, and
+            ``error_us`` is the error bound of that offset. ``rate_ppm`` is how much faster the peer's clock runs than this
+            oscillator, or ``None`` if that is unknown.
+        rate_ppm: This clock's current rate correction, in parts per million.
+        synchronised: Whether this clock has been synchronised before.
+        os_offset_us: The OS clock minus this clock.
+        max_drift: The drift limit, in seconds. Clocks that are further apart than this are considered to disagree.
 
     Returns:
-        A ``Correction``: a jump, a slew until the next round, and the new rate. It also says which votes did not count.
+        A ``Correction`` with the step, the slew until the next round, the new rate, and which votes were outliers.
 
     Raises:
-        ValueError, TypeError: an argument has an invalid value or type. Offsets are at most 100 years.
+        ValueError: An argument is out of range. Offsets are limited to 100 years.
+        TypeError: An argument has the wrong type.
 
     >>> peers = [(850.0, 60.0, None), (900.0, 55.0, None), (870.0, 80.0, None), (-3.6e9, 70.0, None)]  # one is an hour behind
     >>> result = correction(peers)

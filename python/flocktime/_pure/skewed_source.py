@@ -26,15 +26,15 @@ class _State(namedtuple("_State", ("wall_shift_ns", "raw_shift_ns", "held_ns"), 
 
 @final
 class SkewedSource(OwnSource):
-    """A time source with a simulated error: a constant offset, and a rate error that accumulates from its creation.
+    """A time source that simulates clock skew by adding a constant offset and a rate error to a base source.
 
-    The simulated oscillator has the rate error too, and a flock on this source measures it. Monotonic time is that of
-    the base source. Any thread may use all methods.
+    The rate error accumulates from the moment the source is created. It also affects the simulated oscillator (``raw_ns``), so
+    a flock on this source measures it. Monotonic time comes unchanged from the base source. All methods are thread-safe.
 
     Args:
-        offset: the constant error, in seconds or as ``timedelta``, at most 100 years. A positive one is ahead.
-        ppm: the rate error, in microseconds per second of the base source, at most a million in either direction.
-        source: the base source: a ``ManualSource`` or a ``SkewedSource``; ``None`` for the OS clock.
+        offset: The constant error, in seconds or as a ``timedelta``, at most 100 years. A positive offset means ahead.
+        ppm: The rate error, in microseconds per second of the base source, from -1,000,000 to 1,000,000.
+        source: The base source, a ``ManualSource`` or another ``SkewedSource``. The default is the OS clock.
 
     >>> true = ManualSource(start_us=1_000_000)
     >>> wrong = SkewedSource(offset=0.25, ppm=100, source=true)
@@ -69,34 +69,34 @@ class SkewedSource(OwnSource):
         return self._running_wall_ns(state) if state.held_ns is None else state.held_ns[0]
 
     def monotonic_ns(self) -> int:
-        """Return the monotonic nanoseconds of the base source."""
+        """Return the monotonic time of the base source, in nanoseconds."""
         return self._base.monotonic_ns()
 
     def raw_ns(self) -> int:
-        """Return the nanoseconds of the simulated oscillator, with its rate error and the effects of ``step`` and ``freeze``."""
+        """Return the simulated oscillator's time in nanoseconds. The rate error, ``step`` and ``freeze`` all affect it."""
         state = self._state
         return self._running_raw_ns(state) if state.held_ns is None else state.held_ns[1]
 
     def step(self, seconds: float | timedelta) -> None:
-        """Let the oscillator jump, as when a virtual machine migrates: readings and ``raw_ns`` move.
+        """Make both the wall time and the oscillator (``raw_ns``) jump, as when a virtual machine migrates.
 
         Args:
-            seconds: the distance, in seconds or as ``timedelta``. A negative one is back.
+            seconds: The size of the jump, in seconds or as a ``timedelta``. A negative value jumps backwards.
 
         Raises:
-            ValueError: the distance is more than 100 years.
+            ValueError: The jump is more than 100 years.
         """
         by_ns = seconds_us("seconds", seconds, negative=True) * 1000
         self._move(by_ns, by_ns)
 
     def set_wall(self, seconds: float | timedelta) -> None:
-        """Set the wall clock, as an operator does: readings move, and ``raw_ns`` does not.
+        """Shift the wall time but not the oscillator (``raw_ns``), as when an operator sets the OS clock.
 
         Args:
-            seconds: the distance, in seconds or as ``timedelta``. A negative one is back.
+            seconds: The amount to shift by, in seconds or as a ``timedelta``. A negative value shifts backwards.
 
         Raises:
-            ValueError: the distance is more than 100 years.
+            ValueError: The shift is more than 100 years.
         """
         self._move(seconds_us("seconds", seconds, negative=True) * 1000, 0)
 
@@ -108,14 +108,14 @@ class SkewedSource(OwnSource):
             self._state = _State(saturated_i64(wall_shift + wall_ns), saturated_i64(raw_shift + raw_ns), held)
 
     def freeze(self) -> None:
-        """Stop the oscillator, as in a paused virtual machine: readings and ``raw_ns`` stand still."""
+        """Stop both the wall time and the oscillator (``raw_ns``) until ``thaw``, as in a paused virtual machine."""
         with self._lock:
             state = self._state
             if state.held_ns is None:
                 self._state = state._replace(held_ns=(self._running_wall_ns(state), self._running_raw_ns(state)))
 
     def thaw(self) -> None:
-        """Let the oscillator continue from where it stopped. The source stays behind by the time that it was frozen."""
+        """Resume from where ``freeze`` stopped the source. The source stays behind by the time that it spent frozen."""
         with self._lock:
             wall_shift, raw_shift, held = self._state
             if held is not None:
@@ -125,7 +125,7 @@ class SkewedSource(OwnSource):
 
     @property
     def frozen(self) -> bool:
-        """Whether the oscillator stands still."""
+        """Whether the source is currently stopped by ``freeze``."""
         return self._state.held_ns is not None
 
     def _running_wall_ns(self, state: _State) -> int:

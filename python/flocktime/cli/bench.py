@@ -21,7 +21,10 @@ from flocktime.cli.platforms import clock_on_page
 from flocktime.cli.timer import Measurement, Spread, Subject
 from flocktime.integrations.headers import extract, inject
 
-DESCRIPTION: Final = "Measure what a timestamp and a request cost, beside time.time_ns() and the pure-Python backend."
+DESCRIPTION: Final = (
+    "Benchmark clock operations and the per-request overhead on this machine. The results are compared with time.time_ns() and "
+    "with the pure-Python backend."
+)
 
 FLOCKTIME, ON_PAGE, PURE = "flocktime", "flocktime, host page", "pure Python"
 #: Timestamps of one call of ``now_many``.
@@ -47,11 +50,19 @@ TIME_NS: Final = Subject("now", "time.time_ns()", timer.call, (time.time_ns,))
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument(
-        "--blocks", type=whole(timer.MIN_BLOCKS, 10_000), default=60, metavar="N", help="samples per call (default: 60)"
+        "--blocks",
+        type=whole(timer.MIN_BLOCKS, 10_000),
+        default=60,
+        metavar="N",
+        help="number of timing samples per operation (default: 60)",
     )
-    parser.add_argument("--seconds", type=number(0.5, 600), default=8.0, metavar="S", help="time limit (default: 8)")
-    parser.add_argument("--seed", type=int, default=1, help="determines the order of the calls (default: 1)")
-    parser.add_argument("--json", action="store_true", help="print JSON")
+    parser.add_argument(
+        "--seconds", type=number(0.5, 600), default=8.0, metavar="S", help="time limit in seconds (default: 8)"
+    )
+    parser.add_argument(
+        "--seed", type=int, default=1, help="random seed for the order of the measurements (default: 1)"
+    )
+    parser.add_argument("--json", action="store_true", help="print the results as JSON")
 
 
 def run(options: argparse.Namespace) -> int:

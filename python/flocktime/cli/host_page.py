@@ -174,7 +174,7 @@ def _current(records: list[dict[str, Any]], problems: list[str]) -> dict[str, An
         if not record["valid"]:
             problems.append(f"lease record {number} is damaged")
     if len(records) == 2 and not valid:
-        problems.append("no lease record is left. To start as a new node, stop all processes and remove the file")
+        problems.append("no valid lease record is left. To start as a new node, stop all processes and remove the file")
     return next((record for record in records if record["current"]), None)
 
 
@@ -365,8 +365,8 @@ def _own_time_text(own_time: dict[str, Any]) -> str:
     offset_us = own_time["os_offset_us"]
     why = {
         "flock": "clocks continue the flock's last time",
-        "unconfirmed": "clocks follow it when a time service confirms it",
-        "held": "clocks follow it when the step has lasted for a minute",
+        "unconfirmed": "clocks will follow the OS clock once a time service confirms the step",
+        "held": "clocks will follow the OS clock once the step has lasted for a minute",
     }[own_time["reason"]]
     direction = "behind" if offset_us < 0 else "ahead of"
     return f"the OS clock is {span(abs(offset_us))} {direction} the page's own time; {why}"

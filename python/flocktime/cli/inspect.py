@@ -20,9 +20,9 @@ from flocktime import InvalidTimestamp, Timestamp
 from flocktime.cli import host_page
 
 DESCRIPTION = """\
-Decode a timestamp: its text, JSON, 32 hexadecimal digits, a UUID with hyphens, an integer (decimal or 0x...), or its
-repr. 32 decimal digits are read as hexadecimal unless --as int is given. If VALUE is the path of a host page, show its
-fields and problems."""
+Decode a timestamp and print its fields and all of its formats. VALUE can be the output of str() or repr(), a JSON string,
+32 hexadecimal digits, a UUID with hyphens, or an integer (decimal or 0x...). A value of exactly 32 decimal digits is read as
+hexadecimal unless you pass --as int. If VALUE is the path of a host page, print its fields and any problems instead."""
 
 MAX_LENGTH: Final = 200  # no form is longer
 
@@ -40,9 +40,11 @@ class NoTimestamp(Exception):
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument("value", metavar="VALUE", help="a timestamp in any text form, or the path of a host page")
-    parser.add_argument("--as", dest="form", choices=sorted(_DECODERS), help="accept only this form")
-    parser.add_argument("--json", action="store_true", help="print JSON")
+    parser.add_argument("value", metavar="VALUE", help="a timestamp in any text format, or the path of a host page")
+    parser.add_argument(
+        "--as", dest="form", choices=sorted(_DECODERS), help="parse VALUE in this format (default: auto-detect)"
+    )
+    parser.add_argument("--json", action="store_true", help="print the result as JSON")
 
 
 def run(options: argparse.Namespace, now_us: int | None = None) -> int:

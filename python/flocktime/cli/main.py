@@ -29,24 +29,25 @@ from flocktime.cli.console import CommandError
 from flocktime.cli.platforms import reader_has_gone
 
 COMMANDS: Final = {
-    "demo": "run services with wrong clocks, and judge the order of their events",
-    "merge": "print the logs of several services as one, in causal order",
+    "demo": "run demo services with wrong clocks and check the order of their events",
+    "merge": "merge the logs of several services in causal order",
     "replay": "find the wrong clock in recorded traces",
-    "deskew": "correct the times of wrong clocks in traces",
-    "tail": "find the service that its callers wait for",
-    "bench": "measure the speed of the clock",
+    "deskew": "correct clock skew in recorded traces",
+    "tail": "find the service that causes tail latency in recorded traces",
+    "bench": "benchmark the clock on this machine",
     "inspect": "decode a timestamp or a host page",
     "node": "run a flock member on this host",
-    "status": "show the status of a node",
-    "move": "move the time of a flock to real time",
+    "status": "show the status of a running flock member",
+    "move": "step a whole flock to real time",
     "key": "create a cluster key",
     "sim": "simulate a flock",
 }
 #: The exit code of a command that could not do its work. Nagios and others call it "unknown".
 FAILED: Final = 3
 EXIT_CODES: Final = (
-    "Exit codes: 0 success; 1 a negative result; 2 wrong usage or input; 3 the command failed, for example because a package "
-    "is missing or the output cannot be written; 128 + n ended by signal n."
+    "Exit codes: 0 means success. 1 means a negative result, such as a problem that was found. 2 means invalid usage or input. "
+    "3 means that the command itself failed, for example because a package is missing or the output cannot be written. "
+    "128 + n means that signal n terminated the command."
 )
 _BROKEN_PIPE: Final = 128 + 13  # SIGPIPE, which Windows does not have
 #: Error handlers of a stream with which printing may raise ``UnicodeEncodeError``.
@@ -185,7 +186,7 @@ class _Parser(argparse.ArgumentParser):
 
 def _parser(first: str = "") -> argparse.ArgumentParser:
     """The parser of all commands, or only of the one that the first argument names: importing the others takes a while."""
-    about = "Hybrid logical clocks for Python services. flocktime COMMAND --help describes a command."
+    about = "Hybrid logical clocks for Python services. Run 'flocktime COMMAND --help' for help on a command."
     parser = _Parser(prog="flocktime", description=about, epilog=EXIT_CODES)
     parser.add_argument("--version", action="version", version=f"flocktime {__version__} ({BACKEND} backend)")
     commands = parser.add_subparsers(dest="command", metavar="COMMAND", required=True)

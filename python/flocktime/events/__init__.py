@@ -1,4 +1,4 @@
-"""A bounded queue that timestamps events and returns them in timestamp order."""
+"""``EventBuffer``, a bounded queue that timestamps events and returns them in timestamp order, and its errors."""
 
 from flocktime._common.buffer_errors import (
     BufferClosed,

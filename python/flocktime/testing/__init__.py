@@ -1,9 +1,10 @@
-"""Sources of time for tests: ``Clock(source=ManualSource())`` stands still until the test moves it.
+"""Fake time sources for tests. With ``Clock(source=ManualSource())``, time stands still until the test moves it.
 
-Libraries that freeze time have no effect on a ``Clock``, because they replace Python functions.
+freezegun and time-machine patch Python functions, which the compiled clock does not call. To use these libraries, pass
+``source=lambda: time.time_ns()``.
 
-``flocktime.testing.plugin`` has the pytest fixtures ``manual_source`` and ``manual_clock``, which pytest finds by
-itself. ``flocktime.testing.strategies`` has strategies for hypothesis.
+pytest automatically loads the fixtures ``manual_source`` and ``manual_clock`` from ``flocktime.testing.plugin``.
+``flocktime.testing.strategies`` provides Hypothesis strategies.
 """
 
 from flocktime._backend import ManualSource, SkewedSource

@@ -1,4 +1,7 @@
-"""Fixtures for pytest, which loads this module at every start. So it imports nothing else."""
+"""The pytest fixtures ``manual_source`` and ``manual_clock``.
+
+pytest loads this plugin on every run, so the module keeps its imports to a minimum.
+"""
 
 from __future__ import annotations
 
@@ -19,11 +22,11 @@ NODE: Final = 1
 
 @pytest.fixture
 def manual_source() -> ManualSource:
-    """A source that stands still at 2026-01-01T00:00:00Z until the test moves it."""
+    """A ``ManualSource`` that stands still at 2026-01-01T00:00:00Z until the test moves it."""
     return ManualSource(start_us=START_US)
 
 
 @pytest.fixture
 def manual_clock(manual_source: ManualSource, request: pytest.FixtureRequest) -> Clock:
-    """A clock that reads ``manual_source``. Its node id is 1, its name that of the test."""
+    """A ``Clock`` that reads ``manual_source``. It has node id 1 and is named after the test."""
     return Clock(name=request.node.name, node=NODE, source=manual_source)

@@ -1,6 +1,6 @@
-"""Strategies for hypothesis: timestamps, sources and clocks.
+"""Hypothesis strategies for timestamps, time sources and clocks.
 
-They prefer extreme values: a full counter, the first and the last instant, values that differ in one field only.
+They favour edge cases: a logical counter at its maximum, the earliest and latest times, and values that differ in one field.
 
 >>> from hypothesis import given
 >>> @given(timestamps())
@@ -23,7 +23,7 @@ __all__ = ["LAST_USABLE_US", "clocks", "manual_sources", "nodes", "skewed_source
 
 _MAX_NODE: Final = Timestamp.MAX.node
 
-#: The last time that a clock accepts, in microseconds since 1970: a day before the largest timestamp.
+#: The latest physical time that a clock accepts, in microseconds since 1970. It is one day before ``Timestamp.MAX``.
 LAST_USABLE_US: Final = Timestamp.MAX.physical_us - 86_400_000_000
 
 #: Ordinary times.
@@ -31,7 +31,7 @@ _USUAL_US: Final = (1_700_000_000_000_000, 1_900_000_000_000_000)
 
 
 def nodes() -> st.SearchStrategy[int]:
-    """Node ids: often extreme or repeated ones, else any of 48 bits."""
+    """Generate 48-bit node ids, favouring extreme values and a few small values that often repeat."""
     return st.one_of(st.sampled_from([0, 1, 2, 3, _MAX_NODE]), st.integers(0, _MAX_NODE))
 
 
@@ -42,13 +42,13 @@ def timestamps(
     epochs: st.SearchStrategy[int] | None = None,
     nodes: st.SearchStrategy[int] | None = None,
 ) -> st.SearchStrategy[Timestamp]:
-    """Timestamps from ``min_value`` to ``max_value``, both included.
+    """Generate timestamps from ``min_value`` to ``max_value``, inclusive.
 
     Args:
-        min_value: the smallest one.
-        max_value: the largest one. A clock accepts up to ``Timestamp(LAST_USABLE_US, 4095, node=...)``.
-        epochs: a strategy for epochs; by default most are 0.
-        nodes: a strategy for node ids; by default ``nodes()``.
+        min_value: The smallest timestamp to generate.
+        max_value: The largest timestamp to generate. A clock accepts at most ``Timestamp(LAST_USABLE_US, 4095, node=...)``.
+        epochs: A strategy for epochs. By default, most epochs are 0.
+        nodes: A strategy for node ids. The default is like ``nodes()``.
 
     Raises:
         ValueError: ``min_value`` is greater than ``max_value``.
@@ -81,7 +81,7 @@ def manual_sources(
     min_us: int = 0,
     max_us: int = LAST_USABLE_US,
 ) -> st.SearchStrategy[ManualSource]:
-    """Manual sources that start from ``min_us`` to ``max_us``, microseconds since 1970, both included."""
+    """Generate ``ManualSource`` objects that start between ``min_us`` and ``max_us`` (microseconds since 1970, inclusive)."""
     return st.builds(ManualSource, start_us=_within(min_us, max_us, None, usual=_USUAL_US))
 
 
@@ -91,7 +91,13 @@ def skewed_sources(
     max_offset: float | timedelta = 1.0,
     max_ppm: float = 500.0,
 ) -> st.SearchStrategy[SkewedSource]:
-    """Sources with an offset of up to ``max_offset`` seconds and a rate of up to ``max_ppm``, in both directions."""
+    """Generate ``SkewedSource`` objects.
+
+    Args:
+        sources: A strategy for the base sources. The default generates manual sources.
+        max_offset: The largest offset in either direction, in seconds or as a ``timedelta``.
+        max_ppm: The largest rate error in either direction, in parts per million.
+    """
     seconds = max_offset.total_seconds() if isinstance(max_offset, timedelta) else max_offset
     return st.builds(
         SkewedSource,
@@ -109,9 +115,10 @@ def clocks(
     on_drift: str = "reject",
     last: st.SearchStrategy[Timestamp | None] | None = None,
 ) -> st.SearchStrategy[Clock]:
-    """Clocks whose sources stand still.
+    """Generate clocks whose time sources stand still.
 
-    To move the time, draw a source first and pass ``sources=st.just(source)``: a clock does not return its source.
+    Each argument provides the matching argument of ``Clock``. A clock does not expose its source, so to move time in a test,
+    draw a source first and pass ``sources=st.just(source)``.
     """
     drifts = st.sampled_from([None, 0.0, 0.000_001, 0.5, 10.0]) if max_drifts is None else max_drifts
     return st.builds(

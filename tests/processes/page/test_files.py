@@ -65,7 +65,7 @@ def test_a_directory(tmp_path: Path) -> None:
     assert message == f"cannot use the host page {tmp_path}: opening failed: Is a directory"
     reason, number, message = _refused(tmp_path / "no" / "page")
     assert (reason, number) == ("os", errno.ENOENT)
-    assert message.endswith("/no/page: its folder does not exist")
+    assert message.endswith("/no/page: its directory does not exist")
 
 
 @pytest.mark.parametrize(
