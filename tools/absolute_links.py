@@ -1,4 +1,4 @@
-"""Make the links of ``README.md`` absolute, in place, because a package index shows it without the other files.
+"""Prepare ``README.md`` for a package index, in place: make its links absolute, and replace how to install flocktime.
 
     python tools/absolute_links.py https://HOST/OWNER/REPOSITORY TAG
 
@@ -21,5 +21,12 @@ def absolute(text: str, repository: str, tag: str) -> str:
     return re.sub(r"(!?\[[^\]]*\])\((?![a-z]+:|#)([^)]+)\)", target, text)
 
 
+def for_the_index(text: str) -> str:
+    """Return the README with instructions to install a wheel, instead of those to build from source."""
+    install = "## Install\n\n```sh\npip install 'flocktime[cli]'     # for Python 3.11 or newer\n```\n\n"
+    return re.sub(r"## Install\n.*?(?=^## )", install, text, count=1, flags=re.DOTALL | re.MULTILINE)
+
+
 if __name__ == "__main__":
-    README.write_text(absolute(README.read_text(encoding="utf-8"), *sys.argv[1:]), encoding="utf-8")
+    text = for_the_index(README.read_text(encoding="utf-8"))
+    README.write_text(absolute(text, *sys.argv[1:]), encoding="utf-8")

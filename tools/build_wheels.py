@@ -58,7 +58,7 @@ def build(pythons: list[Path]) -> None:
     run("python", ROOT / "tools/build_pure_wheel.py", DIST)  # pip is there
     os.environ.setdefault("CARGO_TARGET_DIR", str(ROOT / "target"))
     maturin = ["maturin", "build", "--release", "--sdist", "--zig", "--compatibility", POLICY, "--out", DIST]
-    run(*maturin, "--interpreter", *pythons)
+    run(*maturin, "--compression-level", "9", "--interpreter", *pythons)
 
 
 def try_wheel(wheel: Path, python: Path, folder: Path) -> tuple[str, str]:

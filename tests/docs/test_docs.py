@@ -28,7 +28,7 @@ from types import CodeType
 from typing import Any
 
 import pytest
-from tools.absolute_links import README, absolute
+from tools.absolute_links import README, absolute, for_the_index
 
 import flocktime
 from tests.addresses import with_own_peers
@@ -212,6 +212,14 @@ def anchors(path: Path) -> set[str]:
     """What GitHub calls the headings of a document in links."""
     headings = re.findall(r"^#+ (.+)$", prose(path), re.MULTILINE)
     return {re.sub(r"[^\w\- ]", "", heading.lower()).replace(" ", "-") for heading in headings}
+
+
+def test_the_package_index_does_not_ask_for_rust() -> None:
+    """A reader of the index installs a wheel. All other sections are the same."""
+    text = README.read_text(encoding="utf-8")
+    shown = for_the_index(text)
+    assert "rustup" not in shown
+    assert re.findall("^## .*", shown, re.MULTILINE) == re.findall("^## .*", text, re.MULTILINE)
 
 
 def test_links_on_a_package_index() -> None:

@@ -168,6 +168,13 @@ def test_a_message_has_any_number_of_records() -> None:
     assert [each.value["n"] for each in found[-3].replaces] == [1]  # panes of one window never share an index
 
 
+@pytest.mark.parametrize("unit", [None, "s", "ms", "us"])
+def test_an_empty_partition_is_silent(unit: str | None) -> None:
+    """It has no time yet, whatever the unit of the stream."""
+    query = fs.Stream(max_delay=2, unit=unit).window(fs.Tumbling(10)).agg(n=fs.count())
+    assert Partition(query, json.loads).silent(1_790_000_000_000) == []
+
+
 def test_a_result_replaces_what_silence_has_shown() -> None:
     """A sink that deletes the replaced panes keeps one pane of the window."""
     one = Partition(COUNTS, lambda value: value)

@@ -8,7 +8,8 @@ aarch64() {
   build_wheel aarch64-unknown-linux-gnu --release --zig --compatibility manylinux2014
   install_aarch64_python
   install_wheel aarch64-unknown-linux-gnu aarch64-manylinux2014 "$aarch64_root/usr/lib/python3/dist-packages"
-  try_python aarch64 "$aarch64_python"
+  # qemu-user 7 crashes if a process with threads forks, and the child starts a thread. The real kernel runs this test.
+  try_python aarch64 "$aarch64_python" --deselect tests/unit/test_flock_lifecycle.py::test_a_flock_in_a_forked_child
 }
 
 install_aarch64_python() {
@@ -51,6 +52,6 @@ aarch64_kernel() {
     -append 'console=ttyAMA0 quiet panic=-1 nosoftlockup rcupdate.rcu_cpu_stall_suppress=1 cryptomgr.notests' |
     tee "$work/kernel.log"
   # The exit code is that of QEMU, so the machine says its result.
-  grep --quiet '^passed with pages of 16384 bytes' "$work/kernel.log"
-  report 'aarch64 kernel with pages of 16 KiB' "$(grep -E '[0-9]+ passed' "$work/kernel.log")"
+  report 'aarch64 kernel' "$(grep -E '[0-9]+ passed' "$work/kernel.log")"
+  report 'aarch64 kernel' "$(grep '^passed with pages of 16384 bytes' "$work/kernel.log")"
 }

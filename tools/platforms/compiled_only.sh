@@ -1,11 +1,12 @@
 # What can be compiled here, but not run. Sourced by run.sh.
 
+# rustc notes that it cannot find xcrun. Zig has its own stubs of the system libraries, and needs no SDK.
 macos() {
   local target
   for target in {aarch64,x86_64}-apple-darwin; do
     say "$target: build"
     MACOSX_DEPLOYMENT_TARGET=11.0 build_wheel "$target" --zig
-    report "$target" 'links without warnings'
+    report "$target" 'links, without a warning about the code'
   done
 }
 

@@ -23,6 +23,7 @@ __all__ = [
     "read_status",
 ]
 
+#: The state of a flock member. ``FlockStatus.state`` describes each value.
 FlockState = Literal[
     "alone", "joining", "undecided", "synchronised", "degraded", "monitoring", "detached", "stopped", "failed"
 ]

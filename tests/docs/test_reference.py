@@ -1,0 +1,54 @@
+"""Each exported name, command, flag and metric has an entry in the reference, and each page is in the index."""
+
+from __future__ import annotations
+
+import re
+from pathlib import Path
+
+import pytest
+from tools.manual import api, reference
+
+import flocktime
+from tests.support import ROOT
+
+DOCS = ROOT / "docs"
+
+
+def page(name: str) -> str:
+    return (DOCS / name).read_text(encoding="utf-8")
+
+
+def test_generated_pages_are_up_to_date() -> None:
+    """They change with the docstrings, the parsers and the metrics."""
+    stale = [name for name, text in reference.pages().items() if page(name) != text]
+    assert not stale, "run ./check manual"
+
+
+def test_each_exported_name_is_described() -> None:
+    """It has a docstring, or a comment if it is a constant."""
+    entries = [entry for names in api.entries().values() for entry in names]
+    assert len(entries) > 150
+    assert [f"{entry.module}.{entry.name}" for entry in entries if not entry.description] == []
+
+
+def test_each_command_and_flag_is_described() -> None:
+    """Its flags are in its own section."""
+    sections = {section.partition("\n")[0]: section for section in re.split(r"\n#+ ", page("commands.md"))}
+    for parser in reference.parsers():
+        for action in reference.arguments(parser):
+            assert action.help, f"{parser.prog}: {action.dest}"
+            assert all(flag in sections[parser.prog] for flag in action.option_strings)
+
+
+def test_each_metric_is_described() -> None:
+    """That includes any metric that a module defines outside of the known lists."""
+    sources = (path.read_text(encoding="utf-8") for path in Path(flocktime.__file__).parent.rglob("*.py"))
+    defined = {name for text in sources for name in re.findall(r'Metric\(\s*"(flocktime_\w+)"', text)}
+    assert len(defined) > 20
+    assert defined == set(re.findall(r"^\| `(\w+)`", page("metrics.md"), re.MULTILINE))
+
+
+@pytest.mark.parametrize("path", sorted(set(DOCS.glob("*.md")) - {DOCS / "index.md"}), ids=lambda path: path.name)
+def test_each_page_is_in_the_index(path: Path) -> None:
+    """The sidebar of the site is made from the index."""
+    assert f"]({path.name})" in page("index.md")

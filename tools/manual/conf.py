@@ -1,0 +1,17 @@
+"""The settings of Sphinx."""
+
+from flocktime import __version__
+
+project = "flocktime"
+release = __version__
+extensions = ["sphinx.ext.autodoc", "sphinx.ext.napoleon", "myst_parser"]
+
+napoleon_use_ivar = True
+myst_heading_anchors = 4
+smartquotes = False  # they would turn the hyphens of --help into a dash
+maximum_signature_line_length = 100
+
+html_theme = "furo"
+html_title = "flocktime"
+html_show_copyright = False
+html_copy_source = False
