@@ -8,10 +8,11 @@ extensions = ["sphinx.ext.autodoc", "sphinx.ext.napoleon", "myst_parser"]
 
 napoleon_use_ivar = True
 myst_heading_anchors = 4
-smartquotes = False  # they would turn the hyphens of --help into a dash
+smartquotes_action = "qe"  # no dashes: they would replace the hyphens of --help
 maximum_signature_line_length = 100
 
 html_theme = "furo"
 html_title = "flocktime"
 html_show_copyright = False
 html_copy_source = False
+html_search_scorer = "scorer.js"
