@@ -1,5 +1,7 @@
 """The settings of Sphinx."""
 
+from pathlib import Path
+
 from flocktime import __version__
 
 project = "flocktime"
@@ -15,4 +17,4 @@ html_theme = "furo"
 html_title = "flocktime"
 html_show_copyright = False
 html_copy_source = False
-html_search_scorer = "scorer.js"
+html_search_scorer = str(Path(__file__).with_name("scorer.js"))
