@@ -7,15 +7,19 @@ import json
 import signal
 import subprocess
 import sys
+import threading
 import time
+from datetime import timedelta
 from pathlib import Path
 
 import pytest
 
-from flocktime import BACKEND, Clock, PageError
+from flocktime import BACKEND, Clock, EventBuffer, PageError
 from flocktime.cli import timer
 from flocktime.cli.main import main
+from flocktime.cli.node.files import read_keys, read_peers
 from flocktime.cli.platforms import reader_has_gone
+from flocktime.flock import new_key
 from tests.replay.scenes import Process, Scene
 from tests.support import environment
 
@@ -33,7 +37,7 @@ def traces(count: int = 10) -> Scene:
 def test_wildcards_are_expanded_on_windows(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    """Brackets are ordinary characters there, and a pattern without a match is reported as a missing file."""
+    """Brackets are ordinary characters there, and a pattern without a match is an error."""
     clock = Clock()
     for name in ("till[1].log", "till[1]-old.log"):
         (tmp_path / name).write_text(f"{clock.now()} from {name}\n")
@@ -43,8 +47,9 @@ def test_wildcards_are_expanded_on_windows(
     capsys.readouterr()
     assert main(["merge", "till[1]*.log"]) == 0
     assert [line.split()[-1] for line in capsys.readouterr().out.splitlines()] == ["till[1].log", "till[1]-old.log"]
-    assert main(["merge", "*.txt"]) == 2
-    assert "*.txt" in capsys.readouterr().err
+    with pytest.raises(SystemExit, match="2"):
+        main(["merge", "*.txt"])
+    assert "no file matches *.txt" in capsys.readouterr().err
 
 
 def test_traces_from_a_pipe(tmp_path: Path) -> None:
@@ -113,3 +118,23 @@ def test_signs_that_an_encoding_lacks_are_replaced() -> None:
     program = r"from flocktime.cli.main import _prepare_output; _prepare_output(); print('\u2717 \u22121 h \u6642')"
     printed = subprocess.check_output([sys.executable, "-P", "-c", program], env=environment(PYTHONIOENCODING="cp1252"))
     assert printed.strip() == rb"x -1 h \u6642"
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])
+def test_files_of_a_node_as_windows_writes_them(encoding: str, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """They may have a byte order mark, and their mode says nothing about who can read them."""
+    key = new_key()
+    (tmp_path / "peers").write_text("127.0.0.1:1\r\n127.0.0.1:2\r\n", encoding=encoding)
+    (tmp_path / "key").write_text(f"{key}\r\n", encoding=encoding)
+    (tmp_path / "key").chmod(0o666)
+    monkeypatch.setattr(sys, "platform", "win32")
+    assert (read_peers(tmp_path / "peers"), read_keys(tmp_path / "key")) == (("127.0.0.1:1", "127.0.0.1:2"), (key,))
+
+
+def test_ctrl_c_interrupts_a_long_wait(monkeypatch: pytest.MonkeyPatch) -> None:
+    """On Windows, the signal does not wake a thread that waits for a lock, and such a wait cannot last for 50 days."""
+    buffer = EventBuffer(4)
+    monkeypatch.setattr(sys, "platform", "win32")
+    with pytest.raises(KeyboardInterrupt):
+        threading.Timer(0.2, signal.raise_signal, [signal.SIGINT]).start()
+        buffer.pop(timeout=timedelta(days=60))

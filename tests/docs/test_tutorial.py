@@ -125,11 +125,13 @@ def test_the_log_is_inverted(tmp_path: Path) -> None:
 
 
 def test_the_middleware_restores_the_order(tmp_path: Path) -> None:
+    """The merged log is in causal order, as the page shows it."""
     with services(2, tmp_path, {}) as url:
         order(2, url, tmp_path)
 
 
 def test_an_hour_is_beyond_the_drift_limit(tmp_path: Path) -> None:
+    """The receiver logs the warning that the page shows."""
     with services(3, tmp_path, {}) as url:
         order(3, url, tmp_path)
     assert shows(outputs(3)[1], (tmp_path / "stock.out").read_text(encoding="utf-8"))
@@ -137,6 +139,7 @@ def test_an_hour_is_beyond_the_drift_limit(tmp_path: Path) -> None:
 
 @needs_compiled_backend
 def test_a_flock_outvotes_the_wrong_clock(tmp_path: Path) -> None:
+    """With a flock, the order is right although one clock is an hour off."""
     peers = tmp_path / "peers"
     peers.touch()
     with ExitStack() as stack:

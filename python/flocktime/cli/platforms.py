@@ -19,16 +19,17 @@ from flocktime import Clock, PageError
 class Files(argparse.Action):
     """Stores the names of files. On Windows it expands ``*`` and ``?``, because the shells there leave that to the program."""
 
-    def __call__(self, _parser: Any, namespace: Any, values: Any, _option: str | None = None) -> None:
-        setattr(namespace, self.dest, [path for value in values for path in _matches(value)])
+    def __call__(self, parser: Any, namespace: Any, values: Any, _option: str | None = None) -> None:
+        files = [path for value in values for path in _matches(value) or parser.error(f"no file matches {value}")]
+        setattr(namespace, self.dest, files)
 
 
 def _matches(pattern: str | Path) -> Sequence[str | Path]:
-    """The files that a pattern names, or else the pattern, so that its reader reports it as missing."""
+    """The files that a pattern matches. An ordinary name stays, even if there is no such file."""
     if sys.platform != "win32" or not {"*", "?"} & set(str(pattern)):
         return [pattern]
     names = glob.glob(str(pattern).replace("[", "[[]"))  # noqa: PTH207  # Path.glob refuses absolute patterns
-    return [type(pattern)(name) for name in sorted(names)] or [pattern]
+    return [type(pattern)(name) for name in sorted(names)]
 
 
 def reader_has_gone(error: BaseException | None) -> bool:

@@ -34,7 +34,8 @@ def for_viewer(document: Any, viewer: str) -> Any:
     if members == {"resourceSpans"} and viewer in _NAMES:
         return _converted(document, dict(zip(_NAMES["jaeger"] + _NAMES["grafana"], 2 * _NAMES[viewer], strict=True)))
     formats = {"grafana": "OTLP, Jaeger or Zipkin", "jaeger": "OTLP or Jaeger", "zipkin": "Zipkin v2"}[viewer]
-    raise LogError(f"{viewer} imports only traces in the format {formats}: choose another --viewer, or leave it out")
+    remedy = "leave --viewer out" if viewer == "grafana" else "use --viewer grafana, or leave the option out"
+    raise LogError(f"{viewer} imports only traces in the format {formats}: {remedy}")
 
 
 def _converted(value: Any, names: dict[str, str]) -> Any:

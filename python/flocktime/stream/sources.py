@@ -97,7 +97,7 @@ def remedy_for(record: Any, error: Exception | None) -> str:
             "For a table, use csv.DictReader, to_dict('records') of pandas, to_dicts() of Polars or to_pylist() of Arrow"
         )
     return (
-        f"check the columns in the definition. That record has {', '.join(map(short_repr, islice(record.keys(), 20)))}"
+        f"check the field names in the query. That record has {', '.join(map(short_repr, islice(record.keys(), 20)))}"
     )
 
 

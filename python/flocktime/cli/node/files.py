@@ -5,8 +5,10 @@ If one cannot be used, the message of the ``CommandError`` names it and never co
 
 from __future__ import annotations
 
+import codecs
 import os
 import stat
+import sys
 from collections.abc import Callable
 from pathlib import Path
 from typing import Final
@@ -76,13 +78,15 @@ def _content(path: Path, source: str, *, is_private: bool = False) -> str:
         with path.open("rb") as file:
             mode = os.fstat(file.fileno()).st_mode
             # Other users cannot open the pipe of a secret store, whatever its mode.
-            if is_private and stat.S_ISREG(mode) and mode & (stat.S_IROTH | stat.S_IWOTH):
+            is_shared = stat.S_ISREG(mode) and mode & (stat.S_IROTH | stat.S_IWOTH)
+            if is_private and is_shared and sys.platform != "win32":  # Windows reports every file as open to all
                 mode = stat.S_IMODE(mode)
                 raise CommandError(f"{source}: all users can read or write it (mode {mode:04o}); run chmod 600 {path}")
             content = file.read(_MAX_BYTES + 1)
         if len(content) > _MAX_BYTES:
             raise CommandError(f"{source}: larger than {_MAX_BYTES:,} bytes")
-        return content.decode()
+        # Editors of Windows write a byte order mark, and the > of PowerShell 5 writes UTF-16.
+        return content.decode("utf-16" if content.startswith(codecs.BOM_UTF16_LE) else "utf-8-sig")
     except OSError as error:
         raise CommandError(f"{source}: {error.strerror}") from None
     except UnicodeDecodeError:

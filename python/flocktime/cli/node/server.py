@@ -36,7 +36,7 @@ class StatusServer(ThreadingMixIn, TCPServer):
         OSError: the address cannot be used.
     """
 
-    allow_reuse_address = True
+    allow_reuse_address = sys.platform != "win32"  # there, it would let two nodes listen on one port
     daemon_threads = True
     request_queue_size = 64
 
