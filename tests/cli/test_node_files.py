@@ -49,7 +49,7 @@ def test_key_files_must_be_private(tmp_path: Path, mode: int) -> None:
     [
         (b"", "contains no key"),
         (b"# only a comment\n", "contains no key"),
-        (b"\xff\xfe", "not UTF-8 text"),
+        (b"\xff\xd8", "not UTF-8 text"),
         (b"7:AAAA\n", "16 to 64 bytes, got 3"),
         (b"x" * 1_100_000, "larger than 1,048,576 bytes"),
         (f"{ONE}\n{ONE}\n".encode(), "given twice"),

@@ -205,3 +205,14 @@ def test_the_chart_has_each_pair_before_and_after() -> None:
     chart = Path("chart.svg").read_text(encoding="utf-8")
     assert chart.count("<!-- recorded -->") == chart.count("<!-- corrected -->") == 2
     assert chart.index("stock → web") < chart.index("cart → web")
+
+
+@pytest.mark.skipif(BACKEND == "pure", reason="the pure-Python backend has limits for all files")
+def test_json_of_a_large_file_with_few_events(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
+    """Spans with large attributes do not bring back the limit on the size of a file."""
+    scene = Scene()
+    for number in range(130):
+        client = scene.span(Process("shop"), None, CLIENT, number, number + 0.5, {"body": "x" * 2**19})
+        scene.span(Process("stock"), client, SERVER, number + 0.1, number + 0.4)
+    assert main(["replay", "--json", str(scene.written(tmp_path))]) == 0
+    assert json.loads(capsys.readouterr().out)["files"][0]["events"] == 520

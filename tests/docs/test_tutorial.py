@@ -8,17 +8,16 @@ import shlex
 import socket
 import subprocess
 import sys
-import time
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
-from typing import Any
 
 import httpx
 import pytest
 
 from tests.docs.test_docs import TIMESTAMP, Block, blocks
 from tests.support import ROOT, environment, needs_compiled_backend
+from tests.unit.flocks import until
 
 pytestmark = pytest.mark.processes
 
@@ -44,17 +43,9 @@ def outputs(step: int) -> list[Block]:
     return [block for block in STEPS[step] if block.language == "text"]
 
 
-def wait_for(find: Callable[[], Any]) -> Any:
-    deadline = time.monotonic() + PATIENCE_S
-    while not (found := find()):
-        assert time.monotonic() < deadline
-        time.sleep(0.05)
-    return found
-
-
 def first_line(path: Path) -> str:
     """The first line of a file that another process is about to write."""
-    return str(wait_for(lambda: path.exists() and re.match(r".*(?=\n)", path.read_text(encoding="utf-8")))[0])
+    return str(until(lambda: path.exists() and re.match(r".*(?=\n)", path.read_text(encoding="utf-8")))[0])
 
 
 @contextmanager
@@ -164,5 +155,5 @@ def test_a_flock_outvotes_the_wrong_clock(tmp_path: Path) -> None:
             return shows(outputs(4)[1], status) and f"{stock} (node" in " ".join(status.split())
 
         assert commands(4, "flocktime status ") == [["flocktime", "status", "7701"]]
-        wait_for(reports_stock)
+        until(reports_stock)
     assert "drift limit" not in (tmp_path / "stock.out").read_text(encoding="utf-8")

@@ -104,8 +104,9 @@ class ClockMethods(Single):
     def interval(self) -> Interval:
         """Return an uncertainty interval that contains true time (UTC), like ``TT.now()`` in TrueTime.
 
-        The error bound comes from the first available provider: the clock's flock, ClockBound, the kernel (``adjtimex``), or
-        the time source. If no bound is known, the status is ``"unknown"``, and ``earliest`` and ``latest`` are ``None``.
+        The error bound comes from the first available provider: the clock's flock, ClockBound, or the kernel (``adjtimex``).
+        A custom time source must provide its own bound.
+        If no bound is known, the status is ``"unknown"``, and ``earliest`` and ``latest`` are ``None``.
 
         Returns:
             An interval that contained true time at some moment during the call.
@@ -155,7 +156,7 @@ class ClockMethods(Single):
         >>> source = SkewedSource()
         >>> source.set_error_bound(0.001)
         >>> clock = Clock(source=source)
-        >>> committed = clock.now()
+        >>> committed = clock.now_after(clock.interval().latest)
         >>> clock.wait_until(committed, timeout=60).earliest > committed
         True
         """

@@ -33,7 +33,7 @@ class Flock(Single):
     """A member of a flock, which is a group of processes that synchronise their clocks without a time server.
 
     ``flock.clock`` is a ``Clock`` that follows the flock's time. Once per round (a second by default), a background thread asks
-    four random peers for their time and corrects the clock. The thread does not need the GIL, and its traffic does not grow with
+    four of its peers for their time and corrects the clock. The thread does not need the GIL, and its traffic does not grow with
     the flock. All methods are thread-safe. Call ``close`` when you are done, or use ``with`` or ``async with``.
 
     Until the first synchronisation, timestamps follow the OS clock. After that they follow the flock, and the drift limit (the

@@ -164,7 +164,7 @@ _FLOCK: Final = (
     Metric(
         "flocktime_reference_offset_seconds",
         "Real time, according to the anchors or else most OS clocks, minus the flock's time. Positive if the whole flock is "
-        "behind. Absent until the member has joined a flock.",
+        "behind. Absent until the member has compared its clock with its peers.",
         lambda status: _seconds(status.reference_us),
     ),
     Metric(

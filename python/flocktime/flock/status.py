@@ -206,8 +206,8 @@ class FlockStatus:
         replaced_by: the id of the process that took over the host page while this member was paused, or ``None``.
         reference_us: real time minus the flock's time, so positive if the flock is behind. Real time comes from the anchors,
             or else from the middle third of the OS clocks, and the value is 0 anywhere within that third. ``None`` until the
-            member has joined a flock.
-        reference: details of the reference, or ``None`` until the member has joined a flock.
+            member has compared its clock with its peers.
+        reference: details of the reference, or ``None`` while ``reference_us`` is ``None``.
         step: the joint step that is in progress, or ``None``.
     """
 

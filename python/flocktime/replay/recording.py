@@ -52,7 +52,7 @@ class Limits:
     Attributes:
         max_mib: The maximum size of each file, in MiB.
         max_events: The maximum number of events. A span has two events: its start and its end.
-        max_clock_entries: The maximum total number of entries in all vector clocks.
+        max_clock_entries: The maximum total number of entries in the vector clocks of one file.
     """
 
     max_mib: int = 64

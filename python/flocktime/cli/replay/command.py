@@ -6,6 +6,7 @@ import argparse
 import sys
 from collections.abc import Callable
 from contextlib import suppress
+from itertools import accumulate
 from pathlib import Path
 from typing import Final
 
@@ -18,7 +19,7 @@ from flocktime.replay._reading import is_long, read_traces
 from flocktime.replay._summary import summarise
 from flocktime.replay.formats._otlp_lines import Unsuited
 from flocktime.replay.formats.shiviz import compile_pattern
-from flocktime.replay.formats.text import files_of, name_of
+from flocktime.replay.formats.text import PIECE, FilePath, contents, files_of, name_of
 from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
@@ -129,5 +130,13 @@ def _summaries(options: argparse.Namespace, on_read: Callable[[int], object]) ->
         if len(options.files) > 1:  # they may be several recordings, each within the limit
             raise Unsuited from error
         return [(list(map(name_of, files_of(options.files))), error)]
-    is_beyond_limits = sum(summary.events for _, summary in summaries) > Limits().max_events
-    return [*summaries] if is_beyond_limits or not options.json else []
+    has_many_events = sum(summary.events for _, summary in summaries) > Limits().max_events
+    if not options.json or has_many_events or (summaries and any(map(_is_too_large, files_of(options.files)))):
+        return [*summaries]
+    return []
+
+
+def _is_too_large(file: FilePath) -> bool:
+    """Whether the fallback would reject a file for its size after decompression."""
+    sizes = accumulate(map(len, contents(file, PIECE)))
+    return any(size > Limits().max_mib << 20 for size in sizes)
