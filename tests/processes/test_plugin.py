@@ -50,7 +50,7 @@ def test_a_project_gets_the_fixtures(tmp_path: Path) -> None:
         text=True,
         check=False,
     )
-    for name, says in (("manual_source", "stands still at 2026-01-01"), ("manual_clock", "Its node id is 1")):
+    for name, says in (("manual_source", "stands still at 2026-01-01"), ("manual_clock", "It has node id 1")):
         assert name in finished.stdout
         assert says in finished.stdout
     finished = subprocess.run(
