@@ -3,7 +3,7 @@
 One uvicorn process serves three applications, each with and without the middleware. Blocks of requests alternate between them
 over 16 connections, and the server reports its own CPU time. It uses uvloop and httptools if they are installed.
 
-Takes 30 s. Needs FastAPI, uvicorn.
+Takes 6 min. Needs FastAPI, uvicorn.
 """
 
 from __future__ import annotations

@@ -26,7 +26,8 @@ class Pane(NamedTuple):
         kind: ``"early"`` before the window closes, ``"on-time"`` when it closes, or ``"late"`` for a correction.
         index: 0 for a window's first pane, and otherwise the index of the replaced pane plus 1. With Kafka, it is the position
             in the partition instead.
-        replaces: All earlier panes that this pane replaces. A session that joins two sessions replaces the panes of both.
+        replaces: The latest pane of each window that this pane replaces. A session that joins two sessions replaces the
+            panes of both.
     """
 
     key: Any

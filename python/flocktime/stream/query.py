@@ -24,8 +24,9 @@ __all__ = ["Query", "Stream", "Windowed"]
 class Stream:
     """The starting point of a query: it defines how to read each record's event time and ingestion time.
 
-    A column is a name, which is read as ``record[name]``, or a function that takes the record. Whether a record is late depends
-    only on its own two times, never on other records. Durations are seconds or a ``timedelta``.
+    A column is a name, which is read as ``record[name]``, or a function that takes the record. With tumbling or sliding windows
+    and ascending arrival times, whether a record is late depends only on its own two times. Durations are seconds or a
+    ``timedelta``.
 
     Args:
         time: The column with the event time. If ``None``, the timestamp from an ``EventBuffer`` or a Kafka message is used.
