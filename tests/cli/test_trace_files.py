@@ -216,3 +216,14 @@ def test_json_of_a_large_file_with_few_events(tmp_path: Path, capsys: pytest.Cap
         scene.span(Process("stock"), client, SERVER, number + 0.1, number + 0.4)
     assert main(["replay", "--json", str(scene.written(tmp_path))]) == 0
     assert json.loads(capsys.readouterr().out)["files"][0]["events"] == 520
+
+
+def test_one_long_line_of_another_format_is_parsed_once(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The fast path declines the download of Zipkin without parsing it."""
+    span = {"traceId": "1", "timestamp": 1_790_000_000_000_000, "duration": 5, "localEndpoint": {"serviceName": "shop"}}
+    path = tmp_path / "zipkin.json"
+    path.write_text(json.dumps([span | {"id": f"{number:x}"} for number in range(1, 1000)]), encoding="utf-8")
+    monkeypatch.setattr(_reading, "LONG", 0)
+    monkeypatch.setattr(_otlp_lines, "is_small", lambda _: False)
+    monkeypatch.setattr(_otlp_lines, "documents", lambda *_: pytest.fail("the fast path has parsed the line"))
+    assert main(["tail", str(path)]) == 3

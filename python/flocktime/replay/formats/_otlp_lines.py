@@ -29,6 +29,8 @@ MAX_LINE: Final = 64 << 20
 SMALL: Final = 8 << 20
 #: A file that begins with more lines without spans is something else.
 LEADING: Final = 1_000
+#: A line of OTLP names its resource within so many bytes.
+HEAD: Final = 1 << 16
 
 #: A remark, with a number before it.
 DIVIDED: Final = "trace(s) extend over too much of the log, and were judged in parts"
@@ -150,7 +152,9 @@ class Lines:
 
     def spans(self, number: int, line: bytes) -> list[Row]:
         """The spans of an odd line."""
-        if self._is_small:
+        # Zipkin and Jaeger write a whole file as one line. To find that out by parsing it would double the time.
+        is_other_format = number == 1 and len(line) > HEAD and b'"resource' not in line[:HEAD]
+        if self._is_small or is_other_format:
             raise Unsuited
         text, found = self._files[-1]
         readable = text.readable(line.decode(errors="surrogateescape").rstrip("\n"), number)
