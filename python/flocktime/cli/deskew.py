@@ -56,7 +56,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "files. A file whose name ends with .gz is compressed",
     )
     parser.add_argument("--trace", type=_trace_id, metavar="ID", help="write only this trace, as one JSON document")
-    parser.add_argument("--viewer", choices=VIEWERS, help="with --trace: write JSON that this viewer can import")
+    parser.add_argument(
+        "--viewer",
+        choices=VIEWERS,
+        help='with --trace: write JSON that this viewer can import. For OTLP, Grafana requires the key "batches", and Jaeger '
+        'requires "resourceSpans"',
+    )
     parser.add_argument("--reference", metavar="NAME", help="trust the clocks of this service, process, host or node")
     what = "plot the latencies between machines before and after the correction to a .png or .svg file"
     parser.add_argument("--chart", type=picture, metavar="FILE", help=what)
