@@ -271,3 +271,68 @@ def test_a_consumer_decides_between_two_clocks(tmp_path: Path, ahead_ms: tuple[i
         received = at + 10.3 + scene.random.expovariate(0.2)
         scene.span(Process("mail"), sent, CONSUMER, received, received + 2)
     assert max(map(abs, scene.corrected(tmp_path)[1])) < 2
+
+
+@pytest.mark.parametrize("traces", [1, 3, 30])
+@pytest.mark.parametrize("has_duration", [False, True])
+def test_a_query_of_an_idle_workflow_moves_nothing(tmp_path: Path, traces: int, has_duration: bool) -> None:
+    """Temporal dates the handler of a query at the workflow's latest event, which may be long before the query."""
+    scene = Scene()
+    for number in range(traces):
+        at = number * 700 + 0.25
+        query = scene.span(Process("api"), None, CLIENT, at, at + 7, name="QueryWorkflow:state")
+        end = at + 4 if has_duration else at - 3000
+        scene.span(Process("worker"), query, SERVER, at - 3000, end, name="HandleQuery:state")
+    assert not any(scene.corrected(tmp_path)[1])
+    assert not replay(read_log(tmp_path / "traces.jsonl")).diagnosis.suspects
+
+
+@pytest.mark.parametrize(
+    "name", ["StartWorkflow:Order", "StartActivity:mail", "google.cloud.tasks.v2.CloudTasks/CreateTask"]
+)
+@pytest.mark.parametrize("behind_ms", [0, 60_000])
+def test_a_job_for_a_known_broker_is_a_message(tmp_path: Path, name: str, behind_ms: int) -> None:
+    """A constant delay moves nothing, but a job that runs before it was submitted still shows a wrong clock."""
+    scene = Scene()
+    for number in range(30):
+        at = number * 700 + scene.random.random()
+        client = scene.span(Process("api"), None, CLIENT, at, at + 8, name=name)
+        scene.span(Process("worker", -behind_ms), client, SERVER, at + 2000, at + 2002)
+    assert scene.corrected(tmp_path)[0].moved == (30 if behind_ms else 0)
+
+
+def send(scene: Scene, producer: Process, consumer: Process, parent: object, at_ms: float) -> None:
+    received = at_ms + 1 + scene.random.expovariate(0.5)
+    scene.span(consumer, scene.span(producer, parent, PRODUCER, at_ms, at_ms + 0.3), CONSUMER, received, received + 2)
+
+
+@pytest.mark.parametrize("step_ms", [20, 80, 700])
+@pytest.mark.parametrize("after", [4, 6, 12])
+def test_a_step_of_a_producer_does_not_move_its_consumer(tmp_path: Path, step_ms: int, after: int) -> None:
+    """The few calls after the step may not prove it, but they discredit the producer as a witness."""
+    scene, web, mail = Scene(), Process("web"), Process("mail")
+    for number in range(36 + after):
+        at, orders = number * 50 + scene.random.random(), Process("orders", step_ms if number >= 36 else 0)
+        scene.call(web, Process("cart"), None, at)
+        request = scene.call(web, orders, None, at)
+        if number >= 36:
+            send(scene, orders, mail, request, at + 1)
+    assert scene.corrected(tmp_path)[0].offsets.moves.keys() <= {"orders"}
+
+
+def test_a_step_of_a_consumer_does_not_move_its_earlier_spans(tmp_path: Path) -> None:
+    """A constant correction would put all messages in order too, but make the earlier ones seem to wait for 2.5 s."""
+    scene = Scene()
+    for number in range(50):
+        send(scene, Process("web"), Process("mail", -2500 if number >= 40 else 0), None, number * 1000.1)
+    correction, errors_ms = scene.corrected(tmp_path)
+    assert not any(errors_ms[:80])
+    assert not correction.report()[0].startswith("all clocks agree")
+
+
+def test_early_requests_are_never_called_agreement(tmp_path: Path) -> None:
+    """An offset may be too small for a correction, and put only the fastest requests out of order."""
+    correction, _ = shop(Scene(), with_offsets(stock=-0.45), 100).corrected(tmp_path)
+    assert correction.moved == 0
+    assert correction.report()[0].startswith("the clocks seem to differ")
+    assert "from orders to stock arrive before they were sent" in correction.report()[-1]

@@ -8,7 +8,8 @@ from random import Random
 import pytest
 
 from flocktime.replay._skew.evidence import Evidence, Process
-from flocktime.replay._skew.offsets import Offsets, solve
+from flocktime.replay._skew.fits import is_probable
+from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment, solve
 
 from .systems import HOSTS, MS, SECOND, Clock, System
 
@@ -326,3 +327,21 @@ def test_a_host_name_that_is_on_everything() -> None:
     for process in right.processes.values():
         process.clock = "collector"
     assert solve(right).moves == {}
+
+
+def test_a_call_to_another_wrong_clock_does_not_date_a_span() -> None:
+    """A clock that was set back shows some times twice. Only calls that fit either reading decide between them."""
+    before, after = Segment(-FOREVER, 10 * SECOND, 0, 0, 0, 0), Segment(9 * SECOND, FOREVER, SECOND, 0, SECOND, SECOND)
+    found, at_ns = Offsets({"web": [before, after]}), 9_500 * MS
+    found.settle("7", "web", "wrong", (at_ns, 3 * SECOND, MS - 3 * SECOND))
+    found.settle("7", "web", "right", (at_ns + 4 * MS, MS, MS))
+    assert found.by_ns("web", "7", at_ns) == 0
+
+
+@pytest.mark.parametrize("others", [2, 12])
+def test_a_step_must_explain_most_calls_that_it_moves(others: int) -> None:
+    """Calls that are out of order with and without the step show that something else is wrong."""
+    step = [Segment(-FOREVER, 0, 0, 0, 0, 0), Segment(0, FOREVER, SECOND, 0, SECOND, SECOND)]
+    behind_ns = [SECOND] * 6 + [100 * MS] * others
+    incoming = [((5 + number) * SECOND, MS - ns, MS + ns) for number, ns in enumerate(behind_ns)]
+    assert is_probable(step, incoming, []) == (others < 6)

@@ -253,13 +253,19 @@ def _received(effect: _Operation, cause: _Operation) -> _Moment:
     return effect.end if waits and effect.end and effect.start.us < cause.start.us else effect.start
 
 
-def _is_answer(server: Span, client: Span) -> bool:
-    """Whether a client has waited for its only server.
+def _is_mark(span: Span) -> bool:
+    """Whether a span takes no time by an exact clock. Such a span only marks a moment, as in Temporal."""
+    return span.start_us == span.end_us and (span.start_us or 0) % 1000 != 0
 
-    A server span that takes no time by an exact clock only marks when a job ran, as in Temporal. That may be much later.
-    """
-    is_mark = server.start_us == server.end_us and (server.start_us or 0) % 1000 != 0
-    return client.answered and not is_mark
+
+def _is_answer(server: Span, client: Span) -> bool:
+    """Whether a client has waited for its only server. A job that left only a mark may have run much later."""
+    return client.answered and not _is_mark(server)
+
+
+def _marks_start_of_wait(effect: _Operation, cause: _Operation) -> bool:
+    """Whether a span records only when it began to wait for its parent. Then none of its times follows the parent."""
+    return effect.span.waits and _is_mark(effect.span) and effect.start.us < cause.start.us
 
 
 class _Operations:
@@ -305,7 +311,7 @@ class _Operations:
         for effect in chain.from_iterable(self._by_key.values()):
             cause, kind = causes.get(effect.start.event, (effect, EdgeKind.DURATION))
             _count(evidence, effect, cause)
-            if cause is effect:
+            if cause is effect or _marks_start_of_wait(effect, cause):
                 continue
             response_ns = None
             is_only = servers[cause.start] == 1 and self._only[cause.span.key, "CLIENT"] is cause

@@ -28,6 +28,8 @@ struct Lines {
     /// The attributes that belong to the traits of each span, and those that belong only to the traits of a client.
     attributes: Vec<String>,
     of_clients: Vec<String>,
+    /// The prefixes of span names that belong to the traits.
+    prefixes: Vec<String>,
     /// Why the reading was ended. No thread without the interpreter may hold an error, since it could not drop it.
     error: Mutex<Option<PyErr>>,
 }
@@ -63,6 +65,9 @@ impl Host for Lines {
         let is_in = |names: &[String]| names.iter().any(|name| name == attribute);
         is_in(&self.attributes) || kind == CLIENT && is_in(&self.of_clients)
     }
+    fn prefix(&self, name: &str) -> &str {
+        self.prefixes.iter().map(String::as_str).find(|prefix| name.starts_with(prefix)).unwrap_or_default()
+    }
     fn traits(&self, traits: &str) -> Option<Traits> {
         self.call(|object| object.call_method1("traits", (traits,))?.extract()).ok()?
     }
@@ -92,7 +97,8 @@ fn span((trace, id, parent, start_us, end_us, name, events, process, called, kin
 fn reading<T: Send>(object: &Bound<'_, PyAny>, work: impl FnOnce(&Lines) -> Result<T, Stopped> + Send) -> PyResult<T> {
     let names = |name| object.getattr(name)?.extract();
     let (attributes, of_clients) = (names("attributes")?, names("attributes_of_clients")?);
-    let lines = Lines { object: object.clone().unbind(), attributes, of_clients, error: Mutex::default() };
+    let prefixes = names("name_prefixes")?;
+    let lines = Lines { object: object.clone().unbind(), attributes, of_clients, prefixes, error: Mutex::default() };
     let found = object.py().detach(|| work(&lines));
     let error = lines.error.into_inner().expect("as above");
     found.map_err(|Stopped| error.expect("it says why"))

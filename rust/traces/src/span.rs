@@ -189,11 +189,12 @@ impl<'a> Written<'a> {
         Some(())
     }
 
-    /// The span without what follows from its resource, and its traits: the number of its kind, the code of its status, and the
-    /// attributes that matter for this kind, separated by zeros. `None` if anything is unusual.
-    pub(crate) fn read(&self, matters: impl Fn(&str, u32) -> bool) -> Option<(Span, String)> {
+    /// The span without what follows from its resource, and its traits: the number of its kind, the code of its status, the
+    /// prefix of its name, and the attributes that matter for this kind, separated by zeros. `None` if anything is unusual.
+    pub(crate) fn read(&self, prefix: &str, matters: impl Fn(&str, u32) -> bool) -> Option<(Span, String)> {
         let mut traits = String::with_capacity(64);
         traits.extend([char::from_digit(self.kind, 10)?, '\0', char::from_digit(self.status.code, 10)?]);
+        traits.extend(["\0", prefix]);
         let mut moved_ns = 0;
         for Attribute { key, value } in self.attributes.iter().flatten() {
             if *key == MARK || matters(key, self.kind) {

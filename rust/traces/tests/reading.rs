@@ -22,6 +22,9 @@ impl Host for File {
     fn matters(&self, _: &str, _: u32) -> bool {
         false
     }
+    fn prefix(&self, _: &str) -> &'static str {
+        ""
+    }
     fn traits(&self, _: &str) -> Option<Traits> {
         Some((0, 0, true))
     }

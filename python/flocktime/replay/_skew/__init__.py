@@ -14,8 +14,8 @@ has a request only. Requests are proof. Responses are not: servers close spans l
 2. ``fits.py`` finds the correction of one clock against clocks that are known. Its constants are the thresholds, with reasons.
 3. ``clocks.py`` takes one clock after the other as right, places all others, and keeps the placements with the fewest
    corrections.
-4. ``offsets.py`` withdraws corrections that have an equally good rival or too little support, and those of delayed jobs
-   (``jobs.py``).
+4. ``offsets.py`` withdraws corrections that have an equally good rival, too little support, or only witnesses that may be
+   wrong themselves (``witnesses.py``). The ends of delayed jobs are no support (``jobs.py``).
 5. ``decision.py`` is stricter with a single trace, and lets ``order.py`` check the result against every call of the recording.
 
 ``suspects.py`` puts the result of step 4 into words for ``replay``. Where that step does not decide, it may still name both

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections import Counter
+from typing import Final
 
 from flocktime.replay._skew.clocks import ASSUMPTION, clocks_of
 from flocktime.replay._skew.evidence import Evidence
@@ -10,6 +11,9 @@ from flocktime.replay._skew.fits import MAX_STALL_NS, MIN_CALLS, RESPONSE_TOLERA
 from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.offsets import Offsets, is_same, milliseconds, named, solve
 from flocktime.replay._skew.order import OrderCheck
+
+#: If a smaller share of the requests arrives early, these are odd spans and no sign of clock skew.
+MAX_ODD_SHARE: Final = 0.05
 
 
 def decide(evidence: Evidence, messages: Messages, reference: str | None) -> Offsets:
@@ -37,7 +41,7 @@ def decide(evidence: Evidence, messages: Messages, reference: str | None) -> Off
                 f"no call with a response connects {reference} to another clock, so it decides nothing"
             )
     if not offsets.moves and not offsets.doubtful:
-        _doubt_small_offsets(offsets, evidence, messages)
+        _doubt_unexplained_inversions(offsets, evidence, messages)
     elif offsets.doubtful and reference is None:
         names = [name for name in _references(evidence, offsets) if _is_informative(evidence, name)]
         helpful = [name for name in names if checked(name).moves.keys() - offsets.moves.keys()]
@@ -95,23 +99,37 @@ def _has_early_request(evidence: Evidence, offsets: Offsets, process: str) -> bo
     return False
 
 
-def _doubt_small_offsets(offsets: Offsets, evidence: Evidence, messages: Messages) -> None:
-    """Do not say that clocks agree if most calls between two of them are slightly out of order."""
+def _doubt_unexplained_inversions(offsets: Offsets, evidence: Evidence, messages: Messages) -> None:
+    """Do not say that clocks agree if the calls between two of them suggest otherwise."""
     clock_of = clocks_of(evidence)
     for cause, effect in sorted(messages.by_pair):
-        if clock_of[cause] == clock_of[effect]:
-            continue
-        resolution_ns = max(evidence.processes[process].early_ns for process in (cause, effect))
-        shortest = map(min, messages.latencies((cause, effect)))
-        count = sum(-2 * RESPONSE_TOLERANCE_NS < latency_ns < -resolution_ns for latency_ns in shortest)
-        calls = messages.count((cause, effect))
-        if count >= MIN_CALLS and 2 * count > calls:
+        if clock_of[cause] != clock_of[effect] and (note := _sign_of_skew(evidence, messages, cause, effect)):
             offsets.doubtful |= {cause: [], effect: []}
-            offsets.notes.append(
-                f"{count:,} of {calls:,} calls from {cause} to {effect} are out of order, but by too little for a correction, "
-                "even with --reference. Spans that are closed late look the same"
-            )
+            offsets.notes.append(note)
             return
+
+
+def _sign_of_skew(evidence: Evidence, messages: Messages, cause: str, effect: str) -> str | None:
+    """A note if several requests arrive before they were sent, or if most calls are slightly out of order."""
+    resolution_ns = max(evidence.processes[process].early_ns for process in (cause, effect))
+    early = slight = 0
+    for request_ns, response_ns in messages.latencies((cause, effect)):
+        if request_ns < -resolution_ns:
+            early += 1
+        if -2 * RESPONSE_TOLERANCE_NS < min(request_ns, response_ns) < -resolution_ns:
+            slight += 1
+    calls = messages.count((cause, effect))
+    if slight >= MIN_CALLS and 2 * slight > calls:
+        return (
+            f"{slight:,} of {calls:,} calls from {cause} to {effect} are out of order, but by too little for a correction, "
+            "even with --reference. Spans that are closed late look the same"
+        )
+    if early >= max(MIN_CALLS, MAX_ODD_SHARE * calls):
+        return (
+            f"{early:,} of {calls:,} requests from {cause} to {effect} arrive before they were sent, but the difference is too "
+            "small or too irregular for a correction"
+        )
+    return None
 
 
 def _references(evidence: Evidence, offsets: Offsets) -> list[str]:

@@ -403,6 +403,7 @@ def is_probable(segments: Sequence[Segment], incoming: Sequence[Call], outgoing:
 
     An answer supports a correction only if it is early by more than its round trip: a far server may stream its answers. It
     contradicts one only if its round trip is as short as those of the supporting calls: its client may have given up.
+    A false step would tear requests apart, so a step must also explain at least half of the calls that it moves.
     """
 
     def fits(offset: float, request: float, response: float, late: float = RESPONSE_TOLERANCE_NS) -> bool:
@@ -424,4 +425,11 @@ def is_probable(segments: Sequence[Segment], incoming: Sequence[Call], outgoing:
         fits(0, request, response) and not fits(offset, request, response if request + response <= usual else inf)
         for offset, request, response in calls
     )
+    unexplained = sum(
+        not fits(offset, request, response)
+        for offset, request, response in calls
+        if offset and request + response <= usual
+    )
+    if len(segments) > 1 and unexplained > len(trips):
+        return False
     return len(trips) >= MIN_CALLS and against <= MAX_CONTRADICTING_SHARE * (against + len(trips))

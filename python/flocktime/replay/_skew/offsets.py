@@ -11,11 +11,14 @@ from flocktime.replay._skew import fits
 from flocktime.replay._skew.clocks import Clocks, Placed, clocks_of, corrected
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay._skew.fits import FOREVER, RESPONSE_TOLERANCE_NS, Segment
+from flocktime.replay._skew.witnesses import has_credible_witness
 
 __all__ = ["FOREVER", "NEAR_STEP_NS", "Offsets", "Segment", "clocks_of", "milliseconds", "solve"]
 
 #: So near to the moment at which a clock was set, each trace decides for itself.
 NEAR_STEP_NS: Final = 2_000_000_000
+#: A call nearly fits a correction that makes it so many times faster than another correction does.
+CLEAR_RATIO: Final = 4
 
 
 @dataclass(slots=True)
@@ -48,22 +51,23 @@ class Offsets:
 
     def settle(self, trace: str, cause: str, effect: str, edge: Sampled) -> None:
         """Let an edge of a trace, as in ``Evidence.edges``, say which segments fit. Only edges near a change count."""
-        cause_ns, request_ns, response_ns = edge
+        cause_ns, request_ns, _ = edge
         effect_ns = cause_ns + request_ns
         for process, at_ns, other, other_ns in (
             (cause, cause_ns, effect, effect_ns),
             (effect, effect_ns, cause, cause_ns),
         ):
             segments = self.moves.get(process, [])
-            if sum(segment.distance_ns(at_ns) <= NEAR_STEP_NS for segment in segments) < 2:
+            near = [number for number, segment in enumerate(segments) if segment.distance_ns(at_ns) <= NEAR_STEP_NS]
+            if len(near) < 2:
                 continue
             by_ns = self.by_ns(other, trace, other_ns)
-            costs = self.traces.setdefault((process, trace), {}).setdefault(at_ns, [0] * len(segments))
-            for number, segment in enumerate(segments):
-                moved_ns = (segment.at(at_ns) - by_ns) * (1 if process == effect else -1)
-                costs[number] += abs(request_ns + moved_ns) + (
-                    0 if response_ns is None else abs(response_ns - moved_ns)
-                )
+            sign = 1 if process == effect else -1
+            latencies = [_latencies(edge, sign * (segment.at(at_ns) - by_ns)) for segment in segments]
+            if _fits_any([latencies[number] for number in near]):
+                costs = self.traces.setdefault((process, trace), {}).setdefault(at_ns, [0] * len(segments))
+                for number, each in enumerate(latencies):
+                    costs[number] += sum(map(abs, each))
 
     def by_ns(self, process: str, trace: str, start_ns: int) -> int:
         """The time by which a span must be moved, in nanoseconds; 0 if it stays."""
@@ -84,6 +88,22 @@ class Offsets:
             )
 
         return segments[min(range(len(segments)), key=fit)].at(start_ns)
+
+
+def _latencies(edge: Sampled, shift_ns: int) -> list[int]:
+    """The latency of a request, and of its response if there is one, after the receiver's spans were shifted."""
+    _, request_ns, response_ns = edge
+    if response_ns is None:
+        return [request_ns + shift_ns]
+    return [request_ns + shift_ns, response_ns - shift_ns]
+
+
+def _fits_any(readings: list[list[int]]) -> bool:
+    """Whether a call is in order, or nearly so, under any of several corrections. A call to another wrong clock is not."""
+    if any(min(latencies) >= -RESPONSE_TOLERANCE_NS for latencies in readings):
+        return True
+    totals_ns = [sum(map(abs, latencies)) for latencies in readings]
+    return max(totals_ns) >= CLEAR_RATIO * min(totals_ns)
 
 
 def milliseconds(us: int) -> str:
@@ -126,7 +146,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
             group.doubt_where_it_differs(rival)
         if right.isdisjoint(placed) and len(placed) > 2:
             group.doubt_large_minorities()
-        group.doubt_weak_corrections()
+        group.doubt_weak_corrections(right)
         doubtful = group.doubtful
         if not doubtful and right.isdisjoint(placed):
             found.notes += clocks.assumption(placed)
@@ -167,14 +187,18 @@ class _Group:
                 self._notes += _notes(same, "the others")
                 self.doubtful |= wrong  # all other corrections depend on which group is right
 
-    def doubt_weak_corrections(self) -> None:
-        """Too few partners or calls support a correction, or too many contradict it."""
+    def doubt_weak_corrections(self, right: set[str]) -> None:
+        """Too few partners or calls support a correction, or too many contradict it. ``right`` are the reference clocks."""
         clocks, placed, wrong = self._clocks, self._placed, self._wrong
         unchecked = wrong.keys() - self.doubtful.keys()
         while unchecked:
             clock = min(unchecked)
             unchecked.remove(clock)
-            if clocks.is_blamed(clock, placed) and fits.is_probable(wrong[clock], *clocks.seen(clock, placed)):
+            if (
+                clocks.is_blamed(clock, placed)
+                and fits.is_probable(wrong[clock], *clocks.seen(clock, placed))
+                and has_credible_witness(clocks, clock, placed, right)
+            ):
                 continue
             largest_us = round(max(abs(segment.by_ns) for segment in wrong[clock]) / 1000)
             amount = f" by {milliseconds(largest_us)}" if largest_us else ""

@@ -14,7 +14,7 @@ from typing import Any, ClassVar, Final, NamedTuple
 
 from flocktime.replay.formats.json_documents import documents
 from flocktime.replay.formats.json_spans import Documents
-from flocktime.replay.formats.span_fields import NUMBERED_KINDS, TRAITS, SpanReader, without_unused_tags
+from flocktime.replay.formats.span_fields import NAME_PREFIXES, NUMBERED_KINDS, TRAITS, SpanReader, without_unused_tags
 from flocktime.replay.formats.text import FilePath, OnRead, Text, contents, name_of
 from flocktime.replay.recording import Limits, LogError
 from flocktime.replay.spans import Span
@@ -84,6 +84,7 @@ class Lines:
     Attributes:
         attributes: the names of attributes that belong to the traits of a span.
         attributes_of_clients: those that belong only to the traits of a client.
+        name_prefixes: the prefixes of span names that belong to the traits.
         names: the numbers of processes, or of services.
         on_trace: gets the traces that are not ordinary ones. Numbers are in place of the service and of the called one.
 
@@ -95,6 +96,7 @@ class Lines:
 
     attributes: ClassVar[Sequence[str]] = TRAITS
     attributes_of_clients: ClassVar[Sequence[str]] = ()
+    name_prefixes: ClassVar[Sequence[str]] = NAME_PREFIXES
     on_trace: Callable[[list[Span]], object]
 
     def __init__(
@@ -142,10 +144,11 @@ class Lines:
 
     def traits(self, traits: str) -> tuple[int, int, bool] | None:
         """The kind of a span, the number of the service that it calls, and whether that has answered."""
-        kind, code, *attributes = traits.split("\0")
+        kind, code, name, *attributes = traits.split("\0")
         tags = dict(zip(attributes[::2], attributes[1::2], strict=True))
         reader = SpanReader()
-        span = reader.span(_SPAN | {"kind": int(kind), "status": {"code": int(code)}, "attributes": tags}, 1, {})
+        fields = {"kind": int(kind), "name": name, "status": {"code": int(code)}, "attributes": tags}
+        span = reader.span(_SPAN | fields, 1, {})
         if reader.odd.count or span.moved_us:
             return None
         return _kind(span), self._called(span), span.answered

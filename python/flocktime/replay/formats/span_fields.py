@@ -23,6 +23,7 @@ from flocktime.replay.recording import LAST_US, Ignored, LogError
 from flocktime.replay.spans import KINDS, Span, SpanKey, is_receiving
 
 __all__ = [
+    "NAME_PREFIXES",
     "NUMBERED_KINDS",
     "TRAITS",
     "TRAITS_OF_CLIENTS",
@@ -98,6 +99,19 @@ _NAMESPACES: Final = ("service.namespace", "k8s.namespace.name")
 #: What a span does with messages, by the present and by earlier conventions of OpenTelemetry.
 _OPERATION: Final = ("messaging.operation.type", "messaging.operation", "messaging.operation.name")
 _BROKER: Final = "messaging.system"
+#: Temporal and Google Cloud Tasks are brokers that do not set that attribute. The names of their client spans begin like this.
+_SUBMITS_JOB: Final = (
+    "StartWorkflow:",
+    "StartChildWorkflow:",
+    "StartActivity:",
+    "SignalWorkflow:",
+    "SignalWithStartWorkflow:",
+    "SignalChildWorkflow:",
+    "SignalExternalWorkflow:",
+    "google.cloud.tasks.",
+)
+#: Temporal starts this span at the workflow's latest event, so it covers the wait for the query.
+_AWAITS_QUERY: Final = "HandleQuery:"
 
 #: The attributes in which a client names what it calls, by the present and by earlier conventions of OpenTelemetry.
 CALLED: Final = ("service.peer.name", "peer.service", "db.system.name", "db.system", "server.address", "net.peer.name")
@@ -123,6 +137,8 @@ _MARKS: Final = {"flocktime.moved_by_ns": 1, "flocktime.moved_by_us": 1000}
 #: The attributes of a span that decide its kind and whether it was answered, and those in which a client names what it calls.
 TRAITS: Final = (*_ANSWERS, *_OPERATION, _BROKER, "span.kind", "@jaeger@warnings", "flocktime.moved_by_us")
 TRAITS_OF_CLIENTS: Final = (*CALLED, *_URLS, *_PEERS)
+#: The prefixes of span names that decide the same as ``TRAITS``.
+NAME_PREFIXES: Final = (*_SUBMITS_JOB, _AWAITS_QUERY)
 _USED: Final = frozenset(
     ("service.name", *_HOSTS, *_MACHINES, *_NAMESPACES, *_MARKS, *_WORDS, *TRAITS, *TRAITS_OF_CLIENTS)
 )
@@ -284,7 +300,7 @@ class SpanReader:
         )
         origin, namespace = self._process_of(value, process, trace)
         kind, name = self._kind(value, tags), self._text(value, _NAME) or "(unnamed)"
-        waits = first_text(tags, _OPERATION) in ("receive", "poll") or (kind == "CONSUMER" and is_receiving(name))
+        waits = _waits(kind, name, tags)
         return Span(
             line=line,
             trace=trace,
@@ -295,7 +311,7 @@ class SpanReader:
             start_us=start_us,
             end_us=end_us,
             annotations=tuple(self._annotations(events, moved_ns)),
-            answered=_was_answered(value, tags),
+            answered=_was_answered(value, name, tags),
             service=origin.service,
             address=origin.address,
             called=self._called(value, tags) if kind == "CLIENT" and not waits else "",
@@ -457,9 +473,16 @@ class SpanReader:
         self.odd.add(reason, self._line, self._file)
 
 
-def _was_answered(value: Fields, tags: Fields) -> bool:
+def _waits(kind: str | None, name: str, tags: Fields) -> bool:
+    """Whether a span includes the wait for its message, so that it may start before the message is sent."""
+    if first_text(tags, _OPERATION) in ("receive", "poll") or name.startswith(_AWAITS_QUERY):
+        return True
+    return kind == "CONSUMER" and is_receiving(name)
+
+
+def _was_answered(value: Fields, span_name: str, tags: Fields) -> bool:
     """Whether a client got an answer. An HTTP status is one. Any other error may be a timeout or a lost connection."""
-    if _BROKER in tags:  # the answer is the broker's, not that of the worker
+    if _BROKER in tags or span_name.startswith(_SUBMITS_JOB):  # the answer is the broker's, not that of the worker
         return False
     status = _first(value, _STATUS)[1]
     code = _first(status if isinstance(status, dict) else value, _STATUS_CODE)[1]
