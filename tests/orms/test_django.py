@@ -16,14 +16,14 @@ from uuid import uuid4
 import pytest
 from django.core.exceptions import ImproperlyConfigured
 from django.core.management import call_command
-from django.db import models, transaction
+from django.db import connections, models, transaction
 from django.http import HttpResponse
 from django.test import AsyncClient, Client, RequestFactory, TestCase, override_settings
 from django.test.utils import isolate_apps
 from django.urls import path
 
 from flocktime import Clock, Flock, Timestamp
-from flocktime.integrations.django import FlocktimeMiddleware, NowAfter, TimestampField
+from flocktime.integrations.django import FlocktimeMiddleware, NowAfter, TimestampField, fill_timestamps
 from flocktime.integrations.replication import ReplicationError
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
@@ -457,3 +457,22 @@ def test_the_schema_of_openapi(capsys) -> None:
     parameters = {each["name"]: each["schema"] for each in schema["paths"]["/orders"]["get"]["parameters"]}
     assert parameters["changed__gt"] == {"type": "string"}
     assert capsys.readouterr().err == ""
+
+
+def test_a_backfill_keeps_a_concurrent_write(apps, new_alias, engine_name):
+    """A timestamp that is written between the backfill's SELECT and its UPDATE stays."""
+    model = model_with(base=models.Model, created=models.DateTimeField(null=True), at=TimestampField(null=True))
+    alias = new_alias(model, engine_name=engine_name)
+    rows, written = model.objects.using(alias), clock.now()
+    busy, idle = rows.create(), rows.create()
+    pending = [busy.pk]
+
+    def write_first(execute, sql, *arguments):
+        if sql.startswith("UPDATE") and pending:
+            rows.filter(pk=pending.pop()).update(at=written)
+        return execute(sql, *arguments)
+
+    with connections[alias].execute_wrapper(write_first):
+        fill_timestamps(model._meta.label, "at", source="created")(apps, SimpleNamespace(connection=connections[alias]))
+    assert rows.get(pk=busy.pk).at == written
+    assert rows.get(pk=idle.pk).at < written

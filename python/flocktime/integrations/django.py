@@ -243,14 +243,14 @@ def fill_timestamps(model: str, field: str, *, source: str) -> Callable[[Any, An
         if not router.allow_migrate_model(alias, migrated):
             return
         table = QuerySet(migrated, using=alias)  # a manager could hide rows
-        empty = table.filter(**{f"{field}__isnull": True}).order_by("pk").values_list("pk", source)
+        empty = table.filter(**{f"{field}__isnull": True})
         convert, remaining = _columns.timestamps_of_old_rows(), empty
-        while rows := list(remaining[: _columns.FILLED_ROWS]):
+        while rows := list(remaining.order_by("pk").values_list("pk", source)[: _columns.FILLED_ROWS]):
             filled = []
             for key, moment in rows:
                 aware = make_aware(moment) if moment is not None and is_naive(moment) else moment
                 filled.append(migrated(pk=key, **{field: convert(aware)}))
-            table.bulk_update(filled, [field])
+            empty.bulk_update(filled, [field])  # the filter keeps what the application has written meanwhile
             remaining = empty.filter(pk__gt=rows[-1][0])
 
     return fill
