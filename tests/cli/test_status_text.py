@@ -155,7 +155,7 @@ def test_a_member_without_a_quorum_says_so(others: int, changed: dict[str, Any],
     status = replace(ALONE, **{"state": "synchronised", "round": 60, "peers": (*peers, *peers[:1], silent), **changed})
     texts = [text for text in problems(status).values() if "is cut off" not in text]
     remedy = "and the others have stopped answering" if others == 2 else "so give this member"
-    said = f"other members heard in 60 rounds: {others}. It takes 3 to outvote a wrong clock, {remedy}"
+    said = f"other members heard in 60 rounds: {others}. It takes 3 others to outvote a wrong clock, {remedy}"
     assert [text.startswith(said) for text in texts] == [True] * is_reported
 
 

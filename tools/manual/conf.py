@@ -1,5 +1,6 @@
 """The settings of Sphinx."""
 
+import warnings
 from pathlib import Path
 
 from flocktime import __version__
@@ -18,3 +19,6 @@ html_title = "flocktime"
 html_show_copyright = False
 html_copy_source = False
 html_search_scorer = str(Path(__file__).with_name("scorer.js"))
+
+# autodoc reads every attribute of the mixin Replicated, and SQLAlchemy takes that for a mistake in a mapping.
+warnings.filterwarnings("ignore", "Unmanaged access of declarative attribute sync_version")

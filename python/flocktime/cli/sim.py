@@ -173,7 +173,9 @@ def _list(*, as_json: bool) -> None:
         members, seconds = str(scenario.data["nodes"]), f"{scenario.data['seconds']:g}"
         table.add_row(scenario.name, members, seconds, scenario.description + remark, "; ".join(limits))
     console.print(table)
-    console.print("In every run: clocks and timestamps never go back, and no timestamp is beyond the drift limit.")
+    console.print(
+        "Checked in every run: clocks and timestamps never go back, and no timestamp is beyond the drift limit."
+    )
 
 
 def _print_result(scenario: Scenario, runs: Sequence[Run], verdicts: Sequence[Verdict], *, is_listed: bool) -> None:

@@ -225,10 +225,10 @@ def _too_few_peers(status: FlockStatus) -> str | None:
     heard = {peer.origin for peer in known if peer.silent_rounds < _QUORUM_ROUNDS}
     if status.round < _QUORUM_ROUNDS or len(heard) >= _QUORUM:
         return None
-    text = f"other members heard in {_QUORUM_ROUNDS} rounds: {len(heard)}. It takes {_QUORUM} to outvote a wrong clock"
+    text = f"other members heard in {_QUORUM_ROUNDS} rounds: {len(heard)}. It takes {_QUORUM} others to outvote a wrong clock"
     if len({peer.origin for peer in known}) >= _QUORUM:
         return f"{text}, and the others have stopped answering. {_CHECK_NETWORK}"
-    return f"{text}, so give this member more addresses (peers, --peer)"
+    return f"{text}, so give this member more addresses (peers, --peer), and run at least {_QUORUM + 1} members"
 
 
 def _silence(status: FlockStatus) -> str | None:
