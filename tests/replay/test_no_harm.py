@@ -320,11 +320,15 @@ def test_a_step_of_a_producer_does_not_move_its_consumer(tmp_path: Path, step_ms
     assert scene.corrected(tmp_path)[0].offsets.moves.keys() <= {"orders"}
 
 
-def test_a_step_of_a_consumer_does_not_move_its_earlier_spans(tmp_path: Path) -> None:
+@pytest.mark.parametrize("later_sender", ["web", "orders"])
+def test_a_step_of_a_consumer_does_not_move_its_earlier_spans(tmp_path: Path, later_sender: str) -> None:
     """A constant correction would put all messages in order too, but make the earlier ones seem to wait for 2.5 s."""
     scene = Scene()
     for number in range(50):
-        send(scene, Process("web"), Process("mail", -2500 if number >= 40 else 0), None, number * 1000.1)
+        sender, ahead_ms = (later_sender, -2500) if number >= 40 else ("web", 0)
+        send(scene, Process(sender), Process("mail", ahead_ms), None, number * 1000.1)
+    for number in range(50):
+        scene.call(Process("web"), Process("orders"), None, number * 1000.1)
     correction, errors_ms = scene.corrected(tmp_path)
     assert not any(errors_ms[:80])
     assert not correction.report()[0].startswith("all clocks agree")
@@ -336,3 +340,31 @@ def test_early_requests_are_never_called_agreement(tmp_path: Path) -> None:
     assert correction.moved == 0
     assert correction.report()[0].startswith("the clocks seem to differ")
     assert "from orders to stock arrive before they were sent" in correction.report()[-1]
+
+
+@pytest.mark.parametrize("step_ms", [-500, 500])
+@pytest.mark.parametrize("traces", [32, 120])
+def test_of_two_clocks_a_stepped_server_is_corrected(tmp_path: Path, step_ms: int, traces: int) -> None:
+    """The service with the root spans is trusted, as it is for a constant offset."""
+    scene = Scene()
+    for number in range(traces):
+        stock = Process("stock", step_ms if 2 * number >= traces else 0)
+        scene.call(Process("web"), stock, None, number * 500 + scene.random.uniform(0, 400))
+    assert max(map(abs, scene.corrected(tmp_path)[1])) < 1
+
+
+@pytest.mark.parametrize("step_ms", [-500, 500])
+def test_requests_near_a_step_stay_whole(tmp_path: Path, step_ms: int) -> None:
+    """A message to a consumer with a backlog fits both sides of a step, and so does a call within the stepped machine."""
+    scene, web = Scene(), Process("web")
+    for number in range(120):
+        at = number * 200 + scene.random.uniform(0, 100)
+        orders, pay = (
+            Process(name, step_ms if number >= 60 else 0, {"host.name": "box"}) for name in ("orders", "pay")
+        )
+        scene.call(web, Process("cart"), None, at)
+        request = scene.call(web, orders, None, at, work_ms=20)
+        scene.call(orders, pay, request, at + 5)
+        sent = scene.span(orders, request, PRODUCER, at + 15, at + 16)
+        scene.span(Process("mail"), sent, CONSUMER, at + 3000, at + 3002)
+    assert max(map(abs, scene.corrected(tmp_path)[1])) < 1

@@ -330,7 +330,7 @@ def test_a_host_name_that_is_on_everything() -> None:
 
 
 def test_a_call_to_another_wrong_clock_does_not_date_a_span() -> None:
-    """A clock that was set back shows some times twice. Only calls that fit either reading decide between them."""
+    """A clock that was set back shows some times twice. The call that fits one reading outweighs a call that fits neither."""
     before, after = Segment(-FOREVER, 10 * SECOND, 0, 0, 0, 0), Segment(9 * SECOND, FOREVER, SECOND, 0, SECOND, SECOND)
     found, at_ns = Offsets({"web": [before, after]}), 9_500 * MS
     found.settle("7", "web", "wrong", (at_ns, 3 * SECOND, MS - 3 * SECOND))

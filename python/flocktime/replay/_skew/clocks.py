@@ -53,6 +53,15 @@ def _moved_by(segments: list[Segment], time_ns: int) -> int | None:
     return nearest.at(time_ns) if second.distance_ns(time_ns) else None
 
 
+def _candidates(segments: list[Segment], ns: float) -> list[int]:
+    """The possible corrections of a clock at a right time. The calls next to a step may belong to either segment."""
+    at_ns = round(ns)
+    near = [
+        segment.at(at_ns) for segment in segments if segment.distance_ns(at_ns - segment.at(at_ns)) <= fits.CLUSTER_NS
+    ]
+    return near or [fits.correction(segments, ns)]
+
+
 class Clocks:
     """The clocks of a recording, each by the name of a process that reads it, and the calls between them."""
 
@@ -152,8 +161,9 @@ class Clocks:
             for partner in self.partners[clock] & known.keys():  # one by one, so that all calls count
                 for at, request, response in self.seen(clock, {partner: known[partner]})[0]:
                     if response is not None:
-                        by_ns = fits.correction(segments, at)
-                        total += abs(request + by_ns) + abs(response - by_ns)
+                        total += min(
+                            abs(request + by_ns) + abs(response - by_ns) for by_ns in _candidates(segments, at)
+                        )
         return total
 
     def fastest_messages(self, known: Placed) -> float:
@@ -163,7 +173,7 @@ class Clocks:
             for partner in self.partners[clock] & known.keys() - self.answered[clock]:
                 messages = self.seen(clock, {partner: known[partner]})[0]
                 if len(messages) >= MIN_CALLS:
-                    total += abs(min(request + fits.correction(segments, at) for at, request, _ in messages))
+                    total += abs(min(request + max(_candidates(segments, at)) for at, request, _ in messages))
         return total
 
     def is_blamed(self, clock: str, placed: Placed) -> bool:

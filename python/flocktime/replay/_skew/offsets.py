@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
+from math import log1p
 from typing import Final
 
 from flocktime._common.arguments import similar
@@ -11,14 +12,16 @@ from flocktime.replay._skew import fits
 from flocktime.replay._skew.clocks import Clocks, Placed, clocks_of, corrected
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay._skew.fits import FOREVER, RESPONSE_TOLERANCE_NS, Segment
-from flocktime.replay._skew.witnesses import has_credible_witness
+from flocktime.replay._skew.witnesses import has_credible_witness, was_right_at_times
 
 __all__ = ["FOREVER", "NEAR_STEP_NS", "Offsets", "Segment", "clocks_of", "milliseconds", "solve"]
 
 #: So near to the moment at which a clock was set, each trace decides for itself.
 NEAR_STEP_NS: Final = 2_000_000_000
-#: A call nearly fits a correction that makes it so many times faster than another correction does.
-CLEAR_RATIO: Final = 4
+#: A request that arrives before it was sent is as improbable as a request that takes so many times as long.
+EARLY_REQUEST_WEIGHT: Final = 100
+#: An edge clearly favours a segment if the costs differ by so much. That is a factor of 150 between its latencies.
+CLEAR_COST: Final = 5000
 
 
 @dataclass(slots=True)
@@ -58,16 +61,24 @@ class Offsets:
             (effect, effect_ns, cause, cause_ns),
         ):
             segments = self.moves.get(process, [])
-            near = [number for number, segment in enumerate(segments) if segment.distance_ns(at_ns) <= NEAR_STEP_NS]
-            if len(near) < 2:
+            if sum(segment.distance_ns(at_ns) <= NEAR_STEP_NS for segment in segments) < 2:
+                continue
+            if self.moves.get(other) is segments:  # a call within one clock fits every segment
                 continue
             by_ns = self.by_ns(other, trace, other_ns)
             sign = 1 if process == effect else -1
-            latencies = [_latencies(edge, sign * (segment.at(at_ns) - by_ns)) for segment in segments]
-            if _fits_any([latencies[number] for number in near]):
-                costs = self.traces.setdefault((process, trace), {}).setdefault(at_ns, [0] * len(segments))
-                for number, each in enumerate(latencies):
-                    costs[number] += sum(map(abs, each))
+            costs = self._costs_of_clock(process, trace).setdefault(at_ns, [0] * len(segments))
+            for number, segment in enumerate(segments):
+                costs[number] += _cost(edge, sign * (segment.at(at_ns) - by_ns))
+
+    def _costs_of_clock(self, process: str, trace: str) -> dict[int, list[int]]:
+        """The entry of ``traces``, which all processes of a clock share."""
+        if (process, trace) not in self.traces:
+            shared: dict[int, list[int]] = {}
+            for other, segments in self.moves.items():
+                if segments is self.moves[process]:
+                    self.traces[other, trace] = shared
+        return self.traces[process, trace]
 
     def by_ns(self, process: str, trace: str, start_ns: int) -> int:
         """The time by which a span must be moved, in nanoseconds; 0 if it stays."""
@@ -77,7 +88,7 @@ class Offsets:
         if len(segments) == 1:
             return segments[0].at(start_ns)
         times = self.traces.get((process, trace), {})
-        costs = times[min(times, key=lambda at_ns: abs(at_ns - start_ns))] if times else [0] * len(segments)
+        costs = _pooled_costs(times, segments, start_ns) if times else [0] * len(segments)
 
         def fit(number: int) -> tuple[int, int, int]:
             distance_ns = segments[number].distance_ns(start_ns)
@@ -90,20 +101,34 @@ class Offsets:
         return segments[min(range(len(segments)), key=fit)].at(start_ns)
 
 
-def _latencies(edge: Sampled, shift_ns: int) -> list[int]:
-    """The latency of a request, and of its response if there is one, after the receiver's spans were shifted."""
+def _cost(edge: Sampled, shift_ns: int) -> int:
+    """How improbable the latencies of a call are after its receiver was shifted.
+
+    The scale is logarithmic. So a call that takes 1 ms instead of 500 ms outweighs a message that waits for 2.5 s instead of 3 s,
+    and a call to another wrong clock, which fits no correction.
+    """
     _, request_ns, response_ns = edge
-    if response_ns is None:
-        return [request_ns + shift_ns]
-    return [request_ns + shift_ns, response_ns - shift_ns]
+    total_ns = abs(request_ns + shift_ns)
+    if request_ns + shift_ns < -RESPONSE_TOLERANCE_NS:
+        total_ns *= EARLY_REQUEST_WEIGHT
+    if response_ns is not None:
+        total_ns += abs(response_ns - shift_ns)
+    return round(1000 * log1p(total_ns / fits.CLUSTER_NS))
 
 
-def _fits_any(readings: list[list[int]]) -> bool:
-    """Whether a call is in order, or nearly so, under any of several corrections. A call to another wrong clock is not."""
-    if any(min(latencies) >= -RESPONSE_TOLERANCE_NS for latencies in readings):
-        return True
-    totals_ns = [sum(map(abs, latencies)) for latencies in readings]
-    return max(totals_ns) >= CLEAR_RATIO * min(totals_ns)
+def _pooled_costs(times: dict[int, list[int]], segments: list[Segment], start_ns: int) -> list[int]:
+    """The cost of each segment for a span.
+
+    The nearest edge decides if it is clear, because a trace may extend over a step. Otherwise the edges within half a step decide
+    together, so that a request stays whole.
+    """
+    nearest_ns = min(times, key=lambda at_ns: abs(at_ns - start_ns))
+    one, other = sorted(range(len(segments)), key=lambda number: segments[number].distance_ns(start_ns))[:2]
+    if abs(times[nearest_ns][one] - times[nearest_ns][other]) >= CLEAR_COST:
+        return times[nearest_ns]
+    step_ns = abs(segments[one].at(start_ns) - segments[other].at(start_ns))
+    together = [costs for at_ns, costs in times.items() if 2 * abs(at_ns - nearest_ns) <= step_ns]
+    return [sum(costs) for costs in zip(*together, strict=True)]
 
 
 def milliseconds(us: int) -> str:
@@ -198,6 +223,7 @@ class _Group:
                 clocks.is_blamed(clock, placed)
                 and fits.is_probable(wrong[clock], *clocks.seen(clock, placed))
                 and has_credible_witness(clocks, clock, placed, right)
+                and not was_right_at_times(clocks, clock, placed)
             ):
                 continue
             largest_us = round(max(abs(segment.by_ns) for segment in wrong[clock]) / 1000)

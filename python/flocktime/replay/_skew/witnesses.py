@@ -10,7 +10,7 @@ from typing import Final
 
 from flocktime.replay._skew import fits
 from flocktime.replay._skew.clocks import Clocks, Placed
-from flocktime.replay._skew.fits import MIN_CALLS, Call
+from flocktime.replay._skew.fits import MIN_CALLS
 
 #: Messages are prompt if they take less than this share of a correction.
 PROMPT_SHARE: Final = 0.1
@@ -22,16 +22,13 @@ def has_credible_witness(clocks: Clocks, clock: str, placed: Placed, right: set[
     The clocks in ``right`` are beyond suspicion.
     """
     for partner in clocks.partners[clock] & placed.keys():
-        incoming, outgoing = clocks.seen(clock, {partner: placed[partner]})
-        times = [at for at, least, most in fits.allowed(incoming, outgoing) if not least <= 0 <= most]
-        times = [at for at in times if fits.correction(placed[clock], at)]
+        calls = fits.allowed(*clocks.seen(clock, {partner: placed[partner]}))
+        times = [at for at, least, most in calls if not least <= 0 <= most and fits.correction(placed[clock], at)]
         if not times:
-            continue
-        by_ns = median(fits.correction(placed[clock], at) for at in times)
-        if not clocks.answered[clock] and _was_right_at_times(incoming if by_ns > 0 else outgoing, abs(by_ns)):
             continue
         if partner in right or placed[partner]:
             return True
+        by_ns = median(fits.correction(placed[clock], at) for at in times)
         others = {other: placed[other] for other in clocks.partners[partner] & placed.keys() - {clock}}
         if not _seems_wrong(clocks, partner, others, by_ns, (min(times), max(times))):
             return True
@@ -52,11 +49,16 @@ def _seems_wrong(clocks: Clocks, witness: str, others: Placed, offset_ns: float,
     return wrong > right
 
 
-def _was_right_at_times(messages: list[Call], by_ns: float) -> bool:
-    """Whether many one-way messages arrive promptly without a correction, as they do until a clock is stepped.
+def was_right_at_times(clocks: Clocks, clock: str, placed: Placed) -> bool:
+    """Whether many one-way messages arrive promptly without the constant correction of a clock, as they do until it is stepped.
 
     With a constant offset, these messages would have waited for just that offset, and more of them a little less.
     """
-    prompt = sum(0 <= latency < PROMPT_SHARE * by_ns for _, latency, _ in messages)
-    slightly_early = sum(-by_ns / 2 <= latency < 0 for _, latency, _ in messages)
+    if clocks.answered[clock] or len(placed[clock]) > 1:
+        return False
+    by_ns = placed[clock][0].by_ns
+    incoming, outgoing = clocks.seen(clock, placed)
+    messages = incoming if by_ns > 0 else outgoing
+    prompt = sum(0 <= latency < PROMPT_SHARE * abs(by_ns) for _, latency, _ in messages)
+    slightly_early = sum(-abs(by_ns) / 2 <= latency < 0 for _, latency, _ in messages)
     return prompt >= MIN_CALLS + 2 * slightly_early
