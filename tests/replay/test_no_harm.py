@@ -368,3 +368,31 @@ def test_requests_near_a_step_stay_whole(tmp_path: Path, step_ms: int) -> None:
         sent = scene.span(orders, request, PRODUCER, at + 15, at + 16)
         scene.span(Process("mail"), sent, CONSUMER, at + 3000, at + 3002)
     assert max(map(abs, scene.corrected(tmp_path)[1])) < 1
+
+
+def beyond_a_queue(worker: Process, servers: list[Process]) -> Scene:
+    """``web`` sends messages to a worker, which calls the servers."""
+    scene, web = Scene(), Process("web")
+    for number in range(40):
+        at = number * 500 + scene.random.random()
+        scene.call(web, Process("cart"), None, at)
+        send(scene, web, worker, None, at)
+        for server in servers:
+            scene.call(worker, server, None, at + 20)
+    return scene
+
+
+@pytest.mark.parametrize("ahead_ms", [40, 3000, -3000])
+@pytest.mark.parametrize("servers", [["stock"], ["stock", "pay", "mail"]])
+def test_a_reference_does_not_vouch_for_its_consumer(tmp_path: Path, ahead_ms: int, servers: list[str]) -> None:
+    """The services that the consumer calls outvote it. In a tie, the messages decide."""
+    scene = beyond_a_queue(Process("worker", ahead_ms), [Process(name) for name in servers])
+    assert max(map(abs, scene.corrected(tmp_path, "web")[1])) < 1
+
+
+def test_a_majority_beyond_a_queue_does_not_overrule_early_messages(tmp_path: Path) -> None:
+    """If all of its clocks are behind the reference, the report does not call them right."""
+    scene = beyond_a_queue(Process("worker", -3000), [Process("stock", -3000), Process("pay", -3000)])
+    correction, _ = scene.corrected(tmp_path, "web")
+    assert correction.moved == 0
+    assert correction.report()[0].startswith("the clocks seem to differ")

@@ -345,3 +345,13 @@ def test_a_step_must_explain_most_calls_that_it_moves(others: int) -> None:
     behind_ns = [SECOND] * 6 + [100 * MS] * others
     incoming = [((5 + number) * SECOND, MS - ns, MS + ns) for number, ns in enumerate(behind_ns)]
     assert is_probable(step, incoming, []) == (others < 6)
+
+
+@pytest.mark.parametrize("apart_ms", [1, 300])
+def test_only_a_long_trace_is_divided_by_a_step(apart_ms: int) -> None:
+    """Two calls that clearly fit different sides of a step still move together if they were recorded at almost the same time."""
+    before, after = Segment(-FOREVER, 10 * SECOND, 0, 0, 0, 0), Segment(9 * SECOND, FOREVER, SECOND, 0, SECOND, SECOND)
+    found, first_ns, second_ns = Offsets({"web": [before, after]}), 9_500 * MS, (9_500 + apart_ms) * MS
+    found.settle("7", "web", "cart", (first_ns, MS, MS))
+    found.settle("7", "web", "stock", (second_ns, MS + SECOND, MS - SECOND))
+    assert (found.by_ns("web", "7", first_ns) == found.by_ns("web", "7", second_ns)) == (apart_ms == 1)

@@ -13,7 +13,7 @@ has a request only. Requests are proof. Responses are not: servers close spans l
 1. ``clocks_of`` groups the processes by machine.
 2. ``fits.py`` finds the correction of one clock against clocks that are known. Its constants are the thresholds, with reasons.
 3. ``clocks.py`` takes one clock after the other as right, places all others, and keeps the placements with the fewest
-   corrections.
+   corrections. If the user has named a reference, ``reference.py`` starts from that.
 4. ``offsets.py`` withdraws corrections that have an equally good rival, too little support, or only witnesses that may be
    wrong themselves (``witnesses.py``). The ends of delayed jobs are no support (``jobs.py``).
 5. ``decision.py`` is stricter with a single trace, and lets ``order.py`` check the result against every call of the recording.

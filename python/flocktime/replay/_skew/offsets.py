@@ -12,6 +12,7 @@ from flocktime.replay._skew import fits
 from flocktime.replay._skew.clocks import Clocks, Placed, clocks_of, corrected
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay._skew.fits import FOREVER, RESPONSE_TOLERANCE_NS, Segment
+from flocktime.replay._skew.reference import placed_by_reference
 from flocktime.replay._skew.witnesses import has_credible_witness, was_right_at_times
 
 __all__ = ["FOREVER", "NEAR_STEP_NS", "Offsets", "Segment", "clocks_of", "milliseconds", "solve"]
@@ -119,15 +120,15 @@ def _cost(edge: Sampled, shift_ns: int) -> int:
 def _pooled_costs(times: dict[int, list[int]], segments: list[Segment], start_ns: int) -> list[int]:
     """The cost of each segment for a span.
 
-    The nearest edge decides if it is clear, because a trace may extend over a step. Otherwise the edges within half a step decide
-    together, so that a request stays whole.
+    The edges within half a step decide together, so that a request stays whole. But a long trace may extend over a step, so an
+    edge that is clear by itself shares the decision only with its close neighbours.
     """
     nearest_ns = min(times, key=lambda at_ns: abs(at_ns - start_ns))
     one, other = sorted(range(len(segments)), key=lambda number: segments[number].distance_ns(start_ns))[:2]
-    if abs(times[nearest_ns][one] - times[nearest_ns][other]) >= CLEAR_COST:
-        return times[nearest_ns]
+    is_clear = abs(times[nearest_ns][one] - times[nearest_ns][other]) >= CLEAR_COST
     step_ns = abs(segments[one].at(start_ns) - segments[other].at(start_ns))
-    together = [costs for at_ns, costs in times.items() if 2 * abs(at_ns - nearest_ns) <= step_ns]
+    reach_ns = step_ns // 20 if is_clear else step_ns // 2
+    together = [costs for at_ns, costs in times.items() if abs(at_ns - nearest_ns) <= reach_ns]
     return [sum(costs) for costs in zip(*together, strict=True)]
 
 
@@ -164,7 +165,7 @@ def solve(evidence: Evidence, reference: str | None = None) -> Offsets:
     ]
     left = set(clocks.partners)
     while left:
-        placed, *rivals = [clocks.placed(right)] if right & left else clocks.solutions(left)
+        placed, *rivals = [placed_by_reference(clocks, right)] if right & left else clocks.solutions(left)
         left -= placed.keys()
         group = _Group(clocks, placed, found.notes)
         for rival in rivals:

@@ -16,6 +16,8 @@ from flocktime.replay._skew.offsets import Offsets, milliseconds
 
 #: Corrections are this inexact. One that harms a pair may be changed by so much instead of being dropped.
 MAX_ADJUSTMENT_NS: Final = RESPONSE_TOLERANCE_NS
+#: Times are read in whole microseconds, so an adjustment to a latency of exactly zero could leave it slightly negative.
+ROUNDING_NS: Final = 1000
 #: So many calls show whether two corrections are nearly the same.
 COMPARED_CALLS: Final = 100
 
@@ -116,7 +118,7 @@ class OrderCheck:
         in_order = [latencies for latencies in self._messages.latencies(pair) if min(latencies) >= least]
         low, high = least - min(request for request, _ in in_order), min(response for _, response in in_order) - least
         shift = shift_ns(offsets, pair, "", 0, 0)
-        change_ns = min(max(shift, low), high) - shift
+        change_ns = min(max(shift, low + ROUNDING_NS), high - ROUNDING_NS) - shift
         for process, sign in ((effect, 1), (cause, -1)):
             if process in moves and abs(change_ns) <= min(MAX_ADJUSTMENT_NS, abs(moves[process][0].by_ns) / 4):
                 yield _replaced(moves, process, [_shifted(moves[process][0], sign * change_ns)])

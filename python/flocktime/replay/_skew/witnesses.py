@@ -5,6 +5,7 @@ A step or a drift goes unnoticed if few calls show it. That clock then counts as
 
 from __future__ import annotations
 
+from heapq import nsmallest
 from statistics import median
 from typing import Final
 
@@ -12,6 +13,8 @@ from flocktime.replay._skew import fits
 from flocktime.replay._skew.clocks import Clocks, Placed
 from flocktime.replay._skew.fits import MIN_CALLS
 
+#: So many other clocks are asked about a witness. A gateway may have thousands of partners, and be the witness for each.
+MAX_ASKED: Final = 16
 #: Messages are prompt if they take less than this share of a correction.
 PROMPT_SHARE: Final = 0.1
 
@@ -29,7 +32,10 @@ def has_credible_witness(clocks: Clocks, clock: str, placed: Placed, right: set[
         if partner in right or placed[partner]:
             return True
         by_ns = median(fits.correction(placed[clock], at) for at in times)
-        others = {other: placed[other] for other in clocks.partners[partner] & placed.keys() - {clock}}
+        asked = nsmallest(
+            MAX_ASKED, (other for other in clocks.partners[partner] if other != clock and other in placed)
+        )
+        others = {other: placed[other] for other in asked}
         if not _seems_wrong(clocks, partner, others, by_ns, (min(times), max(times))):
             return True
     return False

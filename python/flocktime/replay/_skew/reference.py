@@ -1,0 +1,58 @@
+"""Place all clocks if the user has declared some of them right.
+
+Calls with responses tie a clock to the reference. A one-way message that is in order does not: its consumer may be ahead by any
+time. So the clocks beyond a queue are judged by their own majority, as far as the messages allow.
+"""
+
+from __future__ import annotations
+
+from flocktime.replay._skew import fits
+from flocktime.replay._skew.clocks import MAX_PLACEMENTS, Clocks, Placed, corrected
+
+
+def placed_by_reference(clocks: Clocks, right: set[str]) -> Placed:
+    """The placement with the fewest corrections in which these clocks are right."""
+    best, tried = clocks.placed(right), set[str]()
+    for _ in range(MAX_PLACEMENTS):
+        untied = corrected(best).keys() - _tied_to(clocks, right) - tried
+        candidates = sorted(clock for clock in untied if clocks.answered[clock])
+        if not candidates:
+            break
+        candidate = max(candidates, key=lambda clock: len(clocks.answered[clock]))
+        tried.add(candidate)
+        other = clocks.placed(right | {candidate})
+        if _is_better(clocks, other, best):
+            best, right = other, right | {candidate}
+    return best
+
+
+def _is_better(clocks: Clocks, one: Placed, other: Placed) -> bool:
+    """Whether a placement fits the calls as well as another, with fewer corrections, or with as many and faster messages."""
+    if _count_contradictions(clocks, one) > _count_contradictions(clocks, other):
+        return False
+    if len(corrected(one)) == len(corrected(other)):
+        return clocks.fastest_messages(one) < clocks.fastest_messages(other)
+    return len(corrected(one)) < len(corrected(other))
+
+
+def _tied_to(clocks: Clocks, right: set[str]) -> set[str]:
+    """These clocks, and all that calls with responses connect to them, directly or indirectly."""
+    found, latest = set(right), right
+    while latest:
+        latest = {partner for clock in latest for partner in clocks.answered[clock]} - found
+        found |= latest
+    return found
+
+
+def _count_contradictions(clocks: Clocks, placed: Placed) -> int:
+    """The number of pairs whose calls are mostly out of order after the corrections, or whose requests arrive too early."""
+    count = 0
+    for clock, segments in placed.items():
+        for partner in clocks.partners[clock] & placed.keys():
+            incoming, _ = clocks.seen(clock, {partner: placed[partner]})
+            calls = [(least, -fits.correction(segments, at), most) for at, least, most in fits.allowed(incoming, [])]
+            early = sum(offset > most for _, offset, most in calls)
+            late = sum(offset < least for least, offset, _ in calls)
+            if early >= fits.MIN_CALLS or 2 * late > len(calls):
+                count += 1
+    return count
