@@ -396,3 +396,20 @@ def test_a_majority_beyond_a_queue_does_not_overrule_early_messages(tmp_path: Pa
     correction, _ = scene.corrected(tmp_path, "web")
     assert correction.moved == 0
     assert correction.report()[0].startswith("the clocks seem to differ")
+
+
+@pytest.mark.parametrize("step_ms", [-500, 500])
+def test_local_requests_do_not_prevent_the_correction_of_a_step(tmp_path: Path, step_ms: int) -> None:
+    """Nothing shows on which side of the step such a request lies, but its spans stay on the same side."""
+    scene, web = Scene(), Process("web")
+
+    def on_box(service: str, at_ms: float) -> Process:
+        return Process(service, step_ms if at_ms >= 12_000 else 0, {"host.name": "box"})
+
+    for number in range(120):
+        at = number * 200 + scene.random.uniform(0, 100)
+        scene.call(web, Process("cart"), None, at)
+        scene.call(web, on_box("orders", at), None, at)
+    for at in range(11_000, 13_000, 4):
+        scene.call(on_box("cron", at), on_box("pay", at), None, at, way_ms=5)
+    assert scene.corrected(tmp_path)[0].out_of_order == (60, 0)

@@ -23,6 +23,8 @@ NEAR_STEP_NS: Final = 2_000_000_000
 EARLY_REQUEST_WEIGHT: Final = 100
 #: An edge clearly favours a segment if the costs differ by so much. That is a factor of 150 between its latencies.
 CLEAR_COST: Final = 5000
+#: A call within one clock does not show which segment is true. Its small weight only keeps its two ends together.
+LOCAL_WEIGHT: Final = 0.001
 
 
 @dataclass(slots=True)
@@ -64,13 +66,12 @@ class Offsets:
             segments = self.moves.get(process, [])
             if sum(segment.distance_ns(at_ns) <= NEAR_STEP_NS for segment in segments) < 2:
                 continue
-            if self.moves.get(other) is segments:  # a call within one clock fits every segment
-                continue
+            weight = LOCAL_WEIGHT if self.moves.get(other) is segments else 1
             by_ns = self.by_ns(other, trace, other_ns)
             sign = 1 if process == effect else -1
             costs = self._costs_of_clock(process, trace).setdefault(at_ns, [0] * len(segments))
             for number, segment in enumerate(segments):
-                costs[number] += _cost(edge, sign * (segment.at(at_ns) - by_ns))
+                costs[number] += round(weight * _cost(edge, sign * (segment.at(at_ns) - by_ns)))
 
     def _costs_of_clock(self, process: str, trace: str) -> dict[int, list[int]]:
         """The entry of ``traces``, which all processes of a clock share."""

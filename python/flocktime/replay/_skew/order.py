@@ -83,7 +83,17 @@ class OrderCheck:
 
     def _counts(self, moves: Moves) -> dict[Pair, int]:
         """For each pair, the number of calls that are out of order after these corrections."""
-        keys = {pair: (pair, *(tuple(moves.get(process, ())) for process in pair)) for pair in self._messages.by_pair}
+        everything = frozenset((process, tuple(segments)) for process, segments in moves.items())
+
+        def key_of(pair: Pair) -> tuple[object, ...]:
+            own = [tuple(moves.get(process, ())) for process in pair]
+            if any(
+                len(segments) > 1 for segments in own
+            ):  # near a step, the calls of other pairs choose the segment too
+                return pair, everything
+            return pair, *own
+
+        keys = {pair: key_of(pair) for pair in self._messages.by_pair}
         if unknown := [pair for pair, key in keys.items() if key not in self._known]:
             offsets = settled(moves, self._messages)
             self._known |= {keys[pair]: self._count(offsets, pair) for pair in unknown}
