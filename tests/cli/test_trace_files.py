@@ -60,7 +60,9 @@ def test_downloaded_traces_are_one_recording(capsys: Capture) -> None:
 
 
 @pytest.mark.skipif(BACKEND == "pure", reason="long files need the compiled backend")
-@pytest.mark.parametrize("form", ["pipe", "beside an empty file", "compressed, with a cut line"])
+@pytest.mark.parametrize(
+    "form", ["pipe", "beside an empty file", "with a cut first line", "compressed, with a cut line"]
+)
 def test_long_lines_have_no_limit(form: str, monkeypatch: pytest.MonkeyPatch, capsys: Capture) -> None:
     """The fast path reads them, and the report has the name that was given."""
     data = shop().text().encode()
@@ -74,6 +76,8 @@ def test_long_lines_have_no_limit(form: str, monkeypatch: pytest.MonkeyPatch, ca
         Path("traces").write_bytes(data)
         Path("empty").touch()
         paths.append("empty")
+    elif form == "with a cut first line":
+        Path("traces").write_bytes(b'{"name": "work"}, ' * 10_000 + b"{}]}]}]}\n" + data)
     else:
         Path("traces").write_bytes(gzip.compress(data[:-100]))
     assert main(["replay", *paths]) == (2 if "empty" in paths else 0)
@@ -151,6 +155,17 @@ def test_tail_keeps_namespaces_apart_and_ignores_waits(limits: Limits | None, mo
         scene.span(Process("mailer"), None, CLIENT, 0, number * 1000, {"messaging.operation.type": "receive"})
     found = slow_calls([scene.written(Path())], limits=limits)
     assert [(row.caller, row.service) for row in found.calls] == [("web", "staging/stock"), ("web", "production/stock")]
+
+
+@pytest.mark.parametrize("limits", [None, Limits()])
+def test_tail_names_the_worker_that_handles_a_query(limits: Limits | None, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A Temporal query handler starts before its client, but is still the server of the call."""
+    monkeypatch.setattr(_reading, "LONG", 0)
+    scene = Scene()
+    query = scene.span(Process("api"), None, CLIENT, 3000, 3007, name="QueryWorkflow:state")
+    scene.span(Process("worker"), query, SERVER, 0, 0, name="HandleQuery:state")
+    found = slow_calls([scene.written(Path())], limits=limits)
+    assert [(row.caller, row.service) for row in found.calls] == [("api", "worker")]
 
 
 def test_a_single_path_is_refused() -> None:

@@ -384,7 +384,7 @@ def test_the_report_says_how_a_clock_has_changed() -> None:
     right, drifts = Segment(0, SECOND, 0, 0, -MS, MS), Segment(SECOND, 9 * SECOND, 20 * MS, -50e-6, 19 * MS, 21 * MS)
     correction = Correction(Offsets({"stock": [right, drifts]}), Evidence({"stock": Process(spans=9)}), {})
     assert correction.report() == [
-        "stock was right, then 20.000 ms behind at first, gaining 50.0 ppm",
+        "stock was right then 20.000 ms behind at first, gaining 50.0 ppm",
         "up to 9 of 9 spans moved",
     ]
 

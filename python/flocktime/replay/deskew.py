@@ -89,7 +89,7 @@ class Correction:
     def _moved_in_words(self) -> list[str]:
         amounts: dict[str, list[str]] = {}
         for process, segments in sorted(self.offsets.moves.items()):
-            amounts.setdefault(", then ".join(map(_in_words, segments[:4])), []).append(process)
+            amounts.setdefault(" then ".join(map(_in_words, segments[:4])), []).append(process)
         found = []
         for how, processes in amounts.items():
             names = _with_nodes(processes, self.evidence)

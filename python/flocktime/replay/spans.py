@@ -92,7 +92,8 @@ class Span:
         by_jaeger: that was Jaeger, which may have moved the start alone.
         node, host_id: the machine of the process, as far as it is known.
         namespace: that of the service.
-        waits: it waits for messages, so that it begins before they are sent. Its kind is ``None``.
+        waits: it waits for messages, so that it begins before they are sent. Its kind is ``None``, except that a Temporal
+            query handler remains a ``SERVER``.
         links: for a consumer, the spans that have sent its messages.
     """
 
@@ -356,7 +357,8 @@ class _Operations:
             if client is not None:
                 causes[child.start.event] = client, EdgeKind.REQUEST
             elif parent := self._parent_of(child):
-                causes[child.start.event] = parent, _CALLS.get((parent.span.kind, child.span.kind), EdgeKind.PARENT)
+                child_kind = None if child.span.waits else child.span.kind
+                causes[child.start.event] = parent, _CALLS.get((parent.span.kind, child_kind), EdgeKind.PARENT)
         for position in on_cycles({position: cause.start.event for position, (cause, _) in causes.items()}):
             del causes[position]
             self._notes[Note.CYCLIC] += 1

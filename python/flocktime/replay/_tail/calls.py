@@ -11,7 +11,7 @@ from typing import Final, NamedTuple
 
 from flocktime._backend import read_calls
 from flocktime.replay.formats._otlp_lines import DIVIDED, Lines
-from flocktime.replay.formats.span_fields import TRAITS_OF_CLIENTS
+from flocktime.replay.formats.span_fields import NUMBERED_KINDS, TRAITS_OF_CLIENTS
 from flocktime.replay.formats.text import FilePath, OnRead
 from flocktime.replay.spans import Span, SpanKey, distinct_reports
 
@@ -152,6 +152,10 @@ class _CallLines(Lines):
 
     def name(self, span: Span) -> str:
         return self._services.of(span)
+
+    def kind(self, span: Span) -> int:
+        """A server that has waited for its request still answers the call."""
+        return NUMBERED_KINDS.index(span.kind)
 
     def _add_trace(self, spans: list[Span]) -> None:
         names = list(self.names)

@@ -114,6 +114,10 @@ class Lines:
         """What has a number: the process of a span, or its service."""
         return span.origin
 
+    def kind(self, span: Span) -> int:
+        """The number of a span's kind in the compiled core."""
+        return _RECEIVER if span.waits else NUMBERED_KINDS.index(span.kind)
+
     def read(self) -> bytes:
         """The next piece of a file; empty at its end."""
         if self._pieces is None:
@@ -151,13 +155,11 @@ class Lines:
         span = reader.span(_SPAN | fields, 1, {})
         if reader.odd.count or span.moved_us:
             return None
-        return _kind(span), self._called(span), span.answered
+        return self.kind(span), self._called(span), span.answered
 
     def spans(self, number: int, line: bytes) -> list[Row]:
         """The spans of an odd line."""
-        # Zipkin and Jaeger write a whole file as one line. To find that out by parsing it would double the time.
-        is_other_format = number == 1 and len(line) > HEAD and b'"resource' not in line[:HEAD]
-        if self._is_small or is_other_format:
+        if self._is_small or (number == 1 and _is_download(line)):
             raise Unsuited
         text, found = self._files[-1]
         readable = text.readable(line.decode(errors="surrogateescape").rstrip("\n"), number)
@@ -197,7 +199,7 @@ class Lines:
             events=span.annotations,
             process=self._number(self.name(span)),
             called=self._called(span),
-            kind=_kind(span),
+            kind=self.kind(span),
             answered=span.answered,
             is_moved=span.moved_us != 0,
         )
@@ -213,8 +215,12 @@ class Lines:
         return self.names.setdefault(name, len(self.names))
 
 
-def _kind(span: Span) -> int:
-    return _RECEIVER if span.waits else NUMBERED_KINDS.index(span.kind)
+def _is_download(line: bytes) -> bool:
+    """Whether a line is a whole file from Zipkin or Jaeger. Parsing the line to find that out would double the time."""
+    if len(line) <= HEAD or b'"resource' in line[:HEAD]:
+        return False
+    is_list = line.startswith(b"[") and line[-HEAD:].rstrip().endswith(b"]")
+    return is_list or line.startswith(b'{"data"')
 
 
 def _span(row: Row) -> Span:

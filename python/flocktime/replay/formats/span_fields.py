@@ -300,13 +300,14 @@ class SpanReader:
         )
         origin, namespace = self._process_of(value, process, trace)
         kind, name = self._kind(value, tags), self._text(value, _NAME) or "(unnamed)"
-        waits = _waits(kind, name, tags)
+        polls = first_text(tags, _OPERATION) in ("receive", "poll") or (kind == "CONSUMER" and is_receiving(name))
+        waits = polls or (kind == "SERVER" and name.startswith(_AWAITS_QUERY))
         return Span(
             line=line,
             trace=trace,
             id=own_id,
             parent=self._parent(value),
-            kind=None if waits else kind,
+            kind=None if polls else kind,
             name=name,
             start_us=start_us,
             end_us=end_us,
@@ -471,13 +472,6 @@ class SpanReader:
 
     def _ignore(self, reason: str) -> None:
         self.odd.add(reason, self._line, self._file)
-
-
-def _waits(kind: str | None, name: str, tags: Fields) -> bool:
-    """Whether a span includes the wait for its message, so that it may start before the message is sent."""
-    if first_text(tags, _OPERATION) in ("receive", "poll") or name.startswith(_AWAITS_QUERY):
-        return True
-    return kind == "CONSUMER" and is_receiving(name)
 
 
 def _was_answered(value: Fields, span_name: str, tags: Fields) -> bool:
