@@ -355,7 +355,7 @@ def test_of_two_clocks_a_stepped_server_is_corrected(tmp_path: Path, step_ms: in
 
 @pytest.mark.parametrize("step_ms", [-500, 500])
 def test_requests_near_a_step_stay_whole(tmp_path: Path, step_ms: int) -> None:
-    """A message to a consumer with a backlog fits both sides of a step, and so does a call within the stepped machine."""
+    """Messages to a consumer with a backlog, and calls within the stepped machine, fit both sides of a step."""
     scene, web = Scene(), Process("web")
     for number in range(120):
         at = number * 200 + scene.random.uniform(0, 100)

@@ -18,6 +18,8 @@ has a request only. Requests are proof. Responses are not: servers close spans l
    wrong themselves (``witnesses.py``). The ends of delayed jobs are no support (``jobs.py``).
 5. ``decision.py`` is stricter with a single trace, and lets ``order.py`` check the result against every call of the recording.
 
+If a clock was stepped, ``steps.py`` helps to choose the segment for each span near the step.
+
 ``suspects.py`` puts the result of step 4 into words for ``replay``. Where that step does not decide, it may still name both
 clocks of the pair with most inversions, although ``deskew`` moves neither.
 """

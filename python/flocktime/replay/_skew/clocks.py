@@ -56,9 +56,11 @@ def _moved_by(segments: list[Segment], time_ns: int) -> int | None:
 def _candidates(segments: list[Segment], ns: float) -> list[int]:
     """The possible corrections of a clock at a right time. The calls next to a step may belong to either segment."""
     at_ns = round(ns)
-    near = [
-        segment.at(at_ns) for segment in segments if segment.distance_ns(at_ns - segment.at(at_ns)) <= fits.CLUSTER_NS
-    ]
+    near = []
+    for segment in segments:
+        by_ns = segment.at(at_ns)
+        if segment.distance_ns(at_ns - by_ns) <= fits.CLUSTER_NS:
+            near.append(by_ns)
     return near or [fits.correction(segments, ns)]
 
 

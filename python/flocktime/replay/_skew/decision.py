@@ -12,7 +12,7 @@ from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.offsets import Offsets, is_same, milliseconds, named, solve
 from flocktime.replay._skew.order import OrderCheck
 
-#: If a smaller share of the requests arrives early, these are odd spans and no sign of clock skew.
+#: Early requests below this share are outliers, and not a sign of clock skew.
 MAX_ODD_SHARE: Final = 0.05
 
 

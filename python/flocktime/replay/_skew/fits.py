@@ -425,11 +425,12 @@ def is_probable(segments: Sequence[Segment], incoming: Sequence[Call], outgoing:
         fits(0, request, response) and not fits(offset, request, response if request + response <= usual else inf)
         for offset, request, response in calls
     )
-    unexplained = sum(
-        not fits(offset, request, response)
-        for offset, request, response in calls
-        if offset and request + response <= usual
-    )
-    if len(segments) > 1 and unexplained > len(trips):
-        return False
+    if len(segments) > 1:
+        unexplained = 0
+        for offset, request, response in calls:
+            is_fast = request + response <= usual
+            if offset != 0 and is_fast and not fits(offset, request, response):
+                unexplained += 1
+        if unexplained > len(trips):
+            return False
     return len(trips) >= MIN_CALLS and against <= MAX_CONTRADICTING_SHARE * (against + len(trips))

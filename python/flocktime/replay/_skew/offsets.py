@@ -4,11 +4,10 @@ from __future__ import annotations
 
 from collections.abc import Iterable, Iterator
 from dataclasses import dataclass, field
-from math import log1p
 from typing import Final
 
 from flocktime._common.arguments import similar
-from flocktime.replay._skew import fits
+from flocktime.replay._skew import fits, steps
 from flocktime.replay._skew.clocks import Clocks, Placed, clocks_of, corrected
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay._skew.fits import FOREVER, RESPONSE_TOLERANCE_NS, Segment
@@ -19,12 +18,6 @@ __all__ = ["FOREVER", "NEAR_STEP_NS", "Offsets", "Segment", "clocks_of", "millis
 
 #: So near to the moment at which a clock was set, each trace decides for itself.
 NEAR_STEP_NS: Final = 2_000_000_000
-#: A request that arrives before it was sent is as improbable as a request that takes so many times as long.
-EARLY_REQUEST_WEIGHT: Final = 100
-#: An edge clearly favours a segment if the costs differ by so much. That is a factor of 150 between its latencies.
-CLEAR_COST: Final = 5000
-#: A call within one clock does not show which segment is true. Its small weight only keeps its two ends together.
-LOCAL_WEIGHT: Final = 0.001
 
 
 @dataclass(slots=True)
@@ -66,12 +59,12 @@ class Offsets:
             segments = self.moves.get(process, [])
             if sum(segment.distance_ns(at_ns) <= NEAR_STEP_NS for segment in segments) < 2:
                 continue
-            weight = LOCAL_WEIGHT if self.moves.get(other) is segments else 1
+            weight = steps.LOCAL_WEIGHT if self.moves.get(other) is segments else 1
             by_ns = self.by_ns(other, trace, other_ns)
             sign = 1 if process == effect else -1
             costs = self._costs_of_clock(process, trace).setdefault(at_ns, [0] * len(segments))
             for number, segment in enumerate(segments):
-                costs[number] += round(weight * _cost(edge, sign * (segment.at(at_ns) - by_ns)))
+                costs[number] += round(weight * steps.cost(edge, sign * (segment.at(at_ns) - by_ns)))
 
     def _costs_of_clock(self, process: str, trace: str) -> dict[int, list[int]]:
         """The entry of ``traces``, which all processes of a clock share."""
@@ -90,7 +83,7 @@ class Offsets:
         if len(segments) == 1:
             return segments[0].at(start_ns)
         times = self.traces.get((process, trace), {})
-        costs = _pooled_costs(times, segments, start_ns) if times else [0] * len(segments)
+        costs = steps.pooled_costs(times, segments, start_ns) if times else [0] * len(segments)
 
         def fit(number: int) -> tuple[int, int, int]:
             distance_ns = segments[number].distance_ns(start_ns)
@@ -101,36 +94,6 @@ class Offsets:
             )
 
         return segments[min(range(len(segments)), key=fit)].at(start_ns)
-
-
-def _cost(edge: Sampled, shift_ns: int) -> int:
-    """How improbable the latencies of a call are after its receiver was shifted.
-
-    The scale is logarithmic. So a call that takes 1 ms instead of 500 ms outweighs a message that waits for 2.5 s instead of 3 s,
-    and a call to another wrong clock, which fits no correction.
-    """
-    _, request_ns, response_ns = edge
-    total_ns = abs(request_ns + shift_ns)
-    if request_ns + shift_ns < -RESPONSE_TOLERANCE_NS:
-        total_ns *= EARLY_REQUEST_WEIGHT
-    if response_ns is not None:
-        total_ns += abs(response_ns - shift_ns)
-    return round(1000 * log1p(total_ns / fits.CLUSTER_NS))
-
-
-def _pooled_costs(times: dict[int, list[int]], segments: list[Segment], start_ns: int) -> list[int]:
-    """The cost of each segment for a span.
-
-    The edges within half a step decide together, so that a request stays whole. But a long trace may extend over a step, so an
-    edge that is clear by itself shares the decision only with its close neighbours.
-    """
-    nearest_ns = min(times, key=lambda at_ns: abs(at_ns - start_ns))
-    one, other = sorted(range(len(segments)), key=lambda number: segments[number].distance_ns(start_ns))[:2]
-    is_clear = abs(times[nearest_ns][one] - times[nearest_ns][other]) >= CLEAR_COST
-    step_ns = abs(segments[one].at(start_ns) - segments[other].at(start_ns))
-    reach_ns = step_ns // 20 if is_clear else step_ns // 2
-    together = [costs for at_ns, costs in times.items() if abs(at_ns - nearest_ns) <= reach_ns]
-    return [sum(costs) for costs in zip(*together, strict=True)]
 
 
 def milliseconds(us: int) -> str:

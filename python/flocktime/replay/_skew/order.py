@@ -87,9 +87,8 @@ class OrderCheck:
 
         def key_of(pair: Pair) -> tuple[object, ...]:
             own = [tuple(moves.get(process, ())) for process in pair]
-            if any(
-                len(segments) > 1 for segments in own
-            ):  # near a step, the calls of other pairs choose the segment too
+            # Near a step, the calls of other pairs also choose the segment, so the count depends on every correction.
+            if any(len(segments) > 1 for segments in own):
                 return pair, everything
             return pair, *own
 

@@ -36,7 +36,7 @@ def _is_better(clocks: Clocks, one: Placed, other: Placed) -> bool:
 
 
 def _tied_to(clocks: Clocks, right: set[str]) -> set[str]:
-    """These clocks, and all that calls with responses connect to them, directly or indirectly."""
+    """The clocks in ``right``, and every clock that is connected to them by a chain of calls with responses."""
     found, latest = set(right), right
     while latest:
         latest = {partner for clock in latest for partner in clocks.answered[clock]} - found

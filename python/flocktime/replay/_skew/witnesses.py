@@ -13,7 +13,7 @@ from flocktime.replay._skew import fits
 from flocktime.replay._skew.clocks import Clocks, Placed
 from flocktime.replay._skew.fits import MIN_CALLS
 
-#: So many other clocks are asked about a witness. A gateway may have thousands of partners, and be the witness for each.
+#: A witness is compared with at most this many clocks. Otherwise the cost is quadratic for a gateway with many partners.
 MAX_ASKED: Final = 16
 #: Messages are prompt if they take less than this share of a correction.
 PROMPT_SHARE: Final = 0.1
@@ -58,7 +58,8 @@ def _seems_wrong(clocks: Clocks, witness: str, others: Placed, offset_ns: float,
 def was_right_at_times(clocks: Clocks, clock: str, placed: Placed) -> bool:
     """Whether many one-way messages arrive promptly without the constant correction of a clock, as they do until it is stepped.
 
-    With a constant offset, these messages would have waited for just that offset, and more of them a little less.
+    With a constant offset, these messages would have been queued for almost exactly that offset. Other messages would then have
+    been queued for slightly less, and would arrive slightly early.
     """
     if clocks.answered[clock] or len(placed[clock]) > 1:
         return False

@@ -137,7 +137,7 @@ _MARKS: Final = {"flocktime.moved_by_ns": 1, "flocktime.moved_by_us": 1000}
 #: The attributes of a span that decide its kind and whether it was answered, and those in which a client names what it calls.
 TRAITS: Final = (*_ANSWERS, *_OPERATION, _BROKER, "span.kind", "@jaeger@warnings", "flocktime.moved_by_us")
 TRAITS_OF_CLIENTS: Final = (*CALLED, *_URLS, *_PEERS)
-#: The prefixes of span names that decide the same as ``TRAITS``.
+#: The prefixes of span names that show whether a span waits, or whether a client was answered.
 NAME_PREFIXES: Final = (*_SUBMITS_JOB, _AWAITS_QUERY)
 _USED: Final = frozenset(
     ("service.name", *_HOSTS, *_MACHINES, *_NAMESPACES, *_MARKS, *_WORDS, *TRAITS, *TRAITS_OF_CLIENTS)
@@ -476,7 +476,7 @@ class SpanReader:
 
 def _was_answered(value: Fields, span_name: str, tags: Fields) -> bool:
     """Whether a client got an answer. An HTTP status is one. Any other error may be a timeout or a lost connection."""
-    if _BROKER in tags or span_name.startswith(_SUBMITS_JOB):  # the answer is the broker's, not that of the worker
+    if _BROKER in tags or span_name.startswith(_SUBMITS_JOB):  # the broker answers, not the worker
         return False
     status = _first(value, _STATUS)[1]
     code = _first(status if isinstance(status, dict) else value, _STATUS_CODE)[1]
