@@ -300,7 +300,7 @@ class SpanReader:
         )
         origin, namespace = self._process_of(value, process, trace)
         kind, name = self._kind(value, tags), self._text(value, _NAME) or "(unnamed)"
-        polls = first_text(tags, _OPERATION) in ("receive", "poll") or (kind == "CONSUMER" and is_receiving(name))
+        polls = _polls(kind, name, tags)
         waits = polls or (kind == "SERVER" and name.startswith(_AWAITS_QUERY))
         return Span(
             line=line,
@@ -472,6 +472,13 @@ class SpanReader:
 
     def _ignore(self, reason: str) -> None:
         self.odd.add(reason, self._line, self._file)
+
+
+def _polls(kind: str | None, name: str, tags: Fields) -> bool:
+    """Whether a span polls a broker for messages."""
+    if first_text(tags, _OPERATION) in ("receive", "poll"):
+        return True
+    return kind == "CONSUMER" and is_receiving(name)
 
 
 def _was_answered(value: Fields, span_name: str, tags: Fields) -> bool:
