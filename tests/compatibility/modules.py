@@ -76,6 +76,8 @@ def names_of_module(module: ModuleType, known: Names) -> Iterator[tuple[str, str
         choices = get_args(value)
         if choices and all(isinstance(each, str) for each in choices):
             yield name, "|".join(choices)
+        elif isinstance(value, EnumType):  # Its parameters belong to Python, so the stored ones are not compared.
+            yield name, known.get(name)
         else:
             yield name, as_text(_parameters(value))
         if isinstance(value, type):

@@ -118,11 +118,20 @@ def test_many_refusals(rng: Random) -> None:
         on_both(lambda backend, case=case: bad_inputs.decoded(backend.Timestamp, case))
 
 
-@pytest.mark.parametrize("name", [*FIELDS, "colour", "to_bytes", "MIN"])
+@pytest.mark.parametrize("name", [*FIELDS, "to_bytes", "MIN"])
 def test_writing_is_refused_alike(name: str) -> None:
     """Setting and deleting attributes raise the same errors."""
     on_both(lambda backend: setattr(backend.Timestamp(1), name, 5))
     on_both(lambda backend: delattr(backend.Timestamp(1), name))
+
+
+@pytest.mark.parametrize("backend", BACKENDS, ids=["compiled", "pure"])
+def test_an_unknown_attribute_cannot_be_written(backend: Any) -> None:
+    """Python words this error itself, and differently in each version."""
+    with pytest.raises(AttributeError, match="has no attribute 'colour'"):
+        backend.Timestamp(1).colour = 5
+    with pytest.raises(AttributeError, match="has no attribute 'colour'"):
+        del backend.Timestamp(1).colour
 
 
 @pytest.mark.parametrize("other", [0, 1.5, None, "x", (1,)])
