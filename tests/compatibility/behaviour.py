@@ -28,7 +28,7 @@ from tests.compatibility import programs
 from tests.compatibility.comparison import Surface
 
 #: The files of programs that need the compiled backend. No other results may be absent on the pure-Python backend.
-COMPILED_FILES = ("flocks", "pages")
+COMPILED_FILES = ("flocks", "pages", "variables")
 
 
 def describe(value: object) -> str:

@@ -101,8 +101,8 @@ class Broker:
 
 
 @contextmanager
-def running(broker: Broker) -> Iterator[Iterator[Any]]:
-    """The results of a job that counts the messages of each minute."""
+def running(broker: Broker, **options: object) -> Iterator[Iterator[Any]]:
+    """The results of a job that counts the messages of each minute. The options are passed to ``results``."""
     import flocktime.stream as fs
     from flocktime.stream import kafka
 
@@ -113,7 +113,7 @@ def running(broker: Broker) -> Iterator[Iterator[Any]]:
         for module in modules:
             for client in {"Consumer", "AdminClient"} & vars(module).keys():
                 stack.enter_context(mock.patch.object(module, client, lambda _: broker))
-        yield stack.enter_context(closing(kafka.results(query, config, TOPIC)))
+        yield stack.enter_context(closing(kafka.results(query, config, TOPIC, **options)))
 
 
 def commit_within_a_window() -> dict[str, Any] | None:

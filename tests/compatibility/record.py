@@ -36,7 +36,9 @@ from tests.compatibility.releases import run_module
 from tests.compatibility.scenario import SCENARIO
 
 ROUND_S = 0.1
-PATIENCE_S = 60.0
+PATIENCE_S = 180.0
+#: The byte of a packet that counts the automatic steps back.
+SETBACKS_AT = 128
 LOG = """\
 2026-03-01 12:00:00.100 asks for stock
 shop {"shop":1}
@@ -79,7 +81,7 @@ class Wiretap:
 
     def keep(self, packet: bytes) -> None:
         """Keep a packet if it is the first of its kind, state, key and phase of a step."""
-        steps_made, flags_of_step = packet[131], packet[135] >> 3
+        steps_made, flags_of_step = packet[131] + packet[SETBACKS_AT], packet[135] >> 3
         self.packets.setdefault((packet[6] << 8 | packet[7], packet[4], packet[5], steps_made, flags_of_step), packet)
 
     def _run(self) -> None:
@@ -151,11 +153,10 @@ def record_flock(folder: Path, key: Path | None) -> tuple[dict[str, str], list[b
     return headers, [packet for _, packet in sorted(tap.packets.items())]
 
 
-def record_step(folder: Path, key: Path) -> None:
-    """Move a flock back by an hour. Write the step as the release reports it, and packets from before, during and after it."""
-    tap = Wiretap()
-    sources = [SkewedSource(3600) for _ in range(4)]
-    options = {"round": ROUND_S, "anchor": False, "auto_step": False, "key": key.read_text().strip()}
+def flock_ahead(tap: Wiretap, key: Path, seconds: int, *, auto_step: bool) -> list[Flock]:
+    """Four synchronised members, whose OS clocks have just been set back by so many seconds."""
+    sources = [SkewedSource(seconds) for _ in range(4)]
+    options = {"round": ROUND_S, "anchor": False, "auto_step": auto_step, "key": key.read_text().strip()}
     members = [Flock("127.0.0.1:0", source=source, **options) for source in sources]
     peers: list[list[str]] = [[] for _ in members]
     for i, j in combinations(range(len(members)), 2):
@@ -166,7 +167,14 @@ def record_step(folder: Path, key: Path) -> None:
         member.set_peers(addresses)
     wait_for(members, lambda status: status.state == "synchronised")
     for source in sources:
-        source.set_wall(-3600)
+        source.set_wall(-seconds)
+    return members
+
+
+def record_step(folder: Path, key: Path) -> None:
+    """Move a flock back by an hour. Write the step as the release reports it, and packets from before, during and after it."""
+    tap = Wiretap()
+    members = flock_ahead(tap, key, 3600, auto_step=False)
     wait_for(members, lambda status: (status.reference_us or 0) < -3_599_000_000)
     time.sleep(10 * ROUND_S)  # The members count the rounds in which the reference is confirmed.
     step = members[0].move_to_reference()
@@ -175,6 +183,18 @@ def record_step(folder: Path, key: Path) -> None:
         member.close()
     lines = [f"{step.at_us} {step.by_us}", *(packet.hex() for _, packet in sorted(tap.packets.items()))]
     (folder / "step.txt").write_text("\n".join(lines) + "\n")
+
+
+def record_setback(folder: Path, key: Path) -> None:
+    """Let a flock step back by itself. Write the size of the step, and packets from before, during and after it."""
+    tap, seconds = Wiretap(), 8
+    members = flock_ahead(tap, key, seconds, auto_step=True)
+    wait_for(members, lambda _: any(packet[SETBACKS_AT] for packet in list(tap.packets.values())))
+    time.sleep(5 * ROUND_S)
+    for member in members:
+        member.close()
+    lines = [str(-seconds * 1_000_000), *(packet.hex() for _, packet in sorted(tap.packets.items()))]
+    (folder / "setback.txt").write_text("\n".join(lines) + "\n")
 
 
 def record_scenario(folder: Path) -> None:
@@ -186,7 +206,7 @@ def record_scenario(folder: Path) -> None:
 
 
 def record_formats(folder: Path) -> None:
-    """Write the formats of the integrations, and what the release reads in them."""
+    """Write the files in ``formats/``, and what the release reads in them."""
     [results] = json.loads(run_module("formats", folder / "formats")).values()
     (folder / "formats.json").write_text(json.dumps(results, indent=0, sort_keys=True) + "\n")
 
@@ -258,6 +278,7 @@ def main(folder: Path, checkout: Path) -> None:
     headers["flocktime-after"] = VersionVector(AFTER).to_header()
     (folder / "headers.json").write_text(json.dumps(headers, indent=1) + "\n")
     record_step(folder, key)
+    record_setback(folder, key)
 
     clock = Clock()
     timestamps = [

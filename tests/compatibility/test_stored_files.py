@@ -89,7 +89,11 @@ def test_packets(file: Path) -> None:
             assert flock.accept_header(header) == (Timestamp.from_bytes(packet[136:152]), False)
 
 
-@stored("step.txt")
+@pytest.mark.parametrize(
+    "file",
+    sorted([*HERE.glob("*/step.txt"), *HERE.glob("*/setback.txt")]),
+    ids=lambda file: f"{file.parent.name}-{file.stem}",
+)
 def test_packets_around_a_step(file: Path) -> None:
     """A member accepts the longer packets that announce a step. ``stored.rs`` compares their fields."""
     packets = [bytes.fromhex(line) for line in file.read_text().splitlines()[1:]]

@@ -1,8 +1,20 @@
-"""Formats of the integrations, which processes of different versions exchange.
+"""Formats that processes of different versions exchange.
 
 Each module in ``NAMES`` has two functions. ``write(folder)`` writes files with the installed flocktime. ``read(folder)`` is like
 a program in ``programs/``. It yields what flocktime makes of the files, and also their raw contents, as far as flocktime decides
 them. Without the raw contents, the same change in the writer and the reader would go unnoticed.
 """
 
-NAMES = ("celery_result", "django_replica", "log_lines", "log_record", "sqlalchemy_replica", "tracestate")
+NAMES = (
+    "celery_result",
+    "django_cells",
+    "django_replica",
+    "feed",
+    "kafka_limits",
+    "log_lines",
+    "log_record",
+    "saved_run",
+    "sqlalchemy_cells",
+    "sqlalchemy_replica",
+    "tracestate",
+)

@@ -22,15 +22,25 @@ from flocktime.integrations.django import TimestampField
 from tests.compatibility.formats import replicas
 from tests.compatibility.programs import Results, later_clock, manual_clock
 
+APP = "shop"
+
 
 @cache
-def _project() -> tuple[Any, Any]:
-    """The module for replication and the model. Neither can exist before Django is configured."""
+def set_up() -> Any:
+    """Configure Django, and return the module for replication, which cannot be imported earlier."""
     settings.configure(DATABASES={"default": {"ENGINE": "django.db.backends.sqlite3", "NAME": ":memory:"}})
     django.setup()
     connection.ensure_connection()
     replicas.stop_clock(connection.connection)
     from flocktime.integrations.replication import django as replication
+
+    return replication
+
+
+@cache
+def _project() -> tuple[Any, Any]:
+    """The module for replication and the model. Neither can exist before Django is configured."""
+    replication = set_up()
 
     class Note(replication.ReplicatedModel):
         sync_clock = manual_clock()
@@ -48,32 +58,40 @@ def _project() -> tuple[Any, Any]:
         tags = models.JSONField(null=True)
 
         class Meta:
-            app_label = "shop"
+            app_label = APP
             db_table = "notes"
 
     return replication, Note
 
 
-def _makemigrations(migrated: ProjectState) -> list[Any]:
+def _makemigrations(migrated: ProjectState, app: str) -> list[Any]:
     wanted = ProjectState()
-    for model in apps.all_models["shop"].values():
+    for model in apps.all_models[app].values():
         wanted.add_model(ModelState.from_model(model))
-    detector = MigrationAutodetector(migrated, wanted, MigrationQuestioner(specified_apps={"shop"}))
-    return detector.changes(MigrationGraph()).get("shop", [])
+    detector = MigrationAutodetector(migrated, wanted, MigrationQuestioner(specified_apps={app}))
+    return detector.changes(MigrationGraph()).get(app, [])
 
 
-def _migrate(folder: Path) -> ProjectState:
+def missing_migrations(migrated: ProjectState, app: str) -> list[str]:
+    return [step.describe() for each in _makemigrations(migrated, app) for step in each.operations]
+
+
+def write_migration(folder: Path, app: str) -> None:
+    [migration] = _makemigrations(ProjectState(), app)
+    (folder / "migration.txt").write_text(MigrationWriter(migration, include_header=False).as_string())
+
+
+def migrate(folder: Path, app: str) -> ProjectState:
     replicas.clear(connection.connection)
-    migration = runpy.run_path(str(folder / "migration.txt"))["Migration"]("0001_initial", "shop")
+    migration = runpy.run_path(str(folder / "migration.txt"))["Migration"]("0001_initial", app)
     with connection.schema_editor() as editor:
         return migration.apply(ProjectState(), editor)
 
 
 def write(folder: Path) -> None:
     replication, note = _project()
-    [migration] = _makemigrations(ProjectState())
-    (folder / "migration.txt").write_text(MigrationWriter(migration, include_header=False).as_string())
-    _migrate(folder)
+    write_migration(folder, APP)
+    migrate(folder, APP)
     note.objects.create(id=1, **replicas.VALUES)
     note.objects.create(id=2).delete()
     replicas.reset_counters(connection.connection)
@@ -87,10 +105,7 @@ def read(folder: Path) -> Results:
     replication, note = _project()
     note.sync_clock = later_clock()
     yield "raw imports", replicas.names_in_migration(folder)
-    yield (
-        "missing migrations",
-        [step.describe() for each in _makemigrations(_migrate(folder)) for step in each.operations],
-    )
+    yield "missing migrations", missing_migrations(migrate(folder, APP), APP)
 
     batch = json.loads((folder / "batch.json").read_text())
     yield "raw batch", batch

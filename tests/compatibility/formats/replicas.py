@@ -38,10 +38,13 @@ def stop_clock(database: sqlite3.Connection) -> None:
 
 def reset_counters(database: sqlite3.Connection) -> None:
     """Clear the logical part of each version. It counts how often the ORM asked for a value, which varies by release."""
-    for key, stored in list(database.execute("SELECT id, sync_version FROM notes")):
-        version = Timestamp.from_bytes(stored)
-        cleared = Timestamp(version.physical_us, node=version.node, epoch=version.epoch)
-        database.execute("UPDATE notes SET sync_version = ? WHERE id = ?", (cleared.to_bytes(), key))
+    for [column] in list(
+        database.execute("SELECT name FROM pragma_table_info('notes') WHERE name GLOB 'sync_version*'")
+    ):
+        for key, stored in list(database.execute(f"SELECT id, {column} FROM notes WHERE {column} IS NOT NULL")):
+            version = Timestamp.from_bytes(stored)
+            cleared = Timestamp(version.physical_us, node=version.node, epoch=version.epoch)
+            database.execute(f"UPDATE notes SET {column} = ? WHERE id = ?", (cleared.to_bytes(), key))
     database.commit()
 
 

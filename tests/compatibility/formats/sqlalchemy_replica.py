@@ -54,7 +54,7 @@ class Note(Replicated, Base):
 
 
 @contextmanager
-def _empty_database() -> Iterator[tuple[sqlite3.Connection, Session]]:
+def empty_database() -> Iterator[tuple[sqlite3.Connection, Session]]:
     with (
         closing(sqlite3.connect(":memory:")) as database,
         Session(sa.create_engine("sqlite://", creator=lambda: database)) as session,
@@ -63,19 +63,23 @@ def _empty_database() -> Iterator[tuple[sqlite3.Connection, Session]]:
         yield database, session
 
 
-def _migrate(folder: Path, context: MigrationContext) -> None:
+def write_migration(folder: Path, context: MigrationContext, metadata: sa.MetaData) -> None:
+    steps = render_python_code(produce_migrations(context, metadata).upgrade_ops, migration_context=context)
+    # With version 0.1.0, Alembic writes an argument that is not valid Python, so users have had to delete its line.
+    steps = re.sub(r" *info=\{'flocktime': Table.*\n", "", steps)
+    (folder / "migration.txt").write_text(MIGRATION.format(steps))
+
+
+def migrate(folder: Path, context: MigrationContext) -> None:
     with Operations.context(context):
         runpy.run_path(str(folder / "migration.txt"))["upgrade"]()
 
 
 def write(folder: Path) -> None:
-    with _empty_database() as (database, session):
+    with empty_database() as (database, session):
         context = MigrationContext.configure(session.connection())
-        steps = render_python_code(produce_migrations(context, Base.metadata).upgrade_ops, migration_context=context)
-        # With version 0.1.0, Alembic writes an argument that is not valid Python, so users have had to delete its line.
-        steps = re.sub(r" *info=\{'flocktime': Table.*\n", "", steps)
-        (folder / "migration.txt").write_text(MIGRATION.format(steps))
-        _migrate(folder, context)
+        write_migration(folder, context, Base.metadata)
+        migrate(folder, context)
         session.add_all([Note(id=1, **replicas.VALUES), Note(id=2, deleted=True)])
         session.commit()
         replicas.reset_counters(database)
@@ -91,15 +95,15 @@ def read(folder: Path) -> Results:
     batch = json.loads((folder / "batch.json").read_text())
     yield "raw batch", batch
     yield "raw imports", replicas.names_in_migration(folder)
-    with _empty_database() as (_, session):
+    with empty_database() as (_, session):
         context = MigrationContext.configure(session.connection())
-        _migrate(folder, context)
+        migrate(folder, context)
         yield "missing migrations", compare_metadata(context, Base.metadata)
         apply(session, Note, batch, source="eu")
         notes = session.query(Note).order_by(Note.id)
         yield "applied", [[getattr(note, name) for name in replicas.COLUMNS] for note in notes]
 
-    with _empty_database() as (database, session):
+    with empty_database() as (database, session):
         yield from replicas.restore(folder, database)
         yield "cursor", cursor(session, Note, "us")
         session.get(Note, 1).text = "edited"

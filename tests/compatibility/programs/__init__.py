@@ -6,6 +6,10 @@ attributes of an object one by one, because later versions may add more.
 
 from __future__ import annotations
 
+import os
+import pickle
+import subprocess
+import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
@@ -36,6 +40,21 @@ def attempt(function: Callable[..., object], *arguments: object, **options: obje
         return function(*arguments, **options)
     except Exception as error:
         return Raised(error)
+
+
+def in_new_process(*parts: Callable[[], Results]) -> Results:
+    """Run these generators in one new process, without the variables of ``instrument``, and yield their results."""
+    code = (
+        "import pickle, sys\n"
+        "results = [result for part in pickle.load(sys.stdin.buffer) for result in part()]\n"
+        "pickle.dump(results, sys.stdout.buffer)"
+    )
+    variables = {f"FLOCKTIME_{name}" for name in ("PEERS", "KEY", "PAGE", "LISTEN", "WAIT")}
+    environment = {name: value for name, value in os.environ.items() if name not in variables}
+    command = [sys.executable, "-P", "-c", code]
+    done = subprocess.run(command, input=pickle.dumps(parts), env=environment, capture_output=True, check=False)
+    assert done.returncode == 0, done.stderr.decode()
+    yield from pickle.loads(done.stdout)
 
 
 def attributes(value: object, names: str) -> dict[str, object]:

@@ -4,7 +4,7 @@ use std::fs;
 
 use super::vectors::{file, parsed_key, unhex};
 use flocktime_flock::keyring::Keyring;
-use flocktime_flock::packet::{Announcement, TAG_SIZE, encode};
+use flocktime_flock::packet::{Announcement, TAG_SIZE, decode, encode};
 
 /// The versions that have stored a file of this name.
 fn versions_with(name: &str) -> Vec<String> {
@@ -76,4 +76,46 @@ fn steps_of_earlier_versions() {
         }
     }
     assert!(agreed.contains(&false) && agreed.contains(&true), "both phases of a step are stored");
+}
+
+/// The fields that version 1.3 adds are read as their sender meant them, and are written to the same bytes.
+#[test]
+fn setbacks_of_earlier_versions() {
+    let versions = versions_with("setback.txt");
+    assert!(!versions.is_empty());
+    for version in versions {
+        let stored = |name| file(&format!("tests/compatibility/{version}/{name}"));
+        let ring = Keyring::new(&[parsed_key(stored("flock.key").trim())]).expect("a good key");
+        let text = stored("setback.txt");
+        let mut words = text.split_whitespace();
+        let by_ms = words.next().unwrap().parse::<i64>().unwrap() / 1000;
+        let (mut was_announced, mut was_made) = (false, false);
+        for bytes in words.map(unhex) {
+            let (mut packet, _) = ring.open(&bytes).unwrap();
+            let (again, end) = (encode(&packet).unwrap(), bytes.len() - TAG_SIZE);
+            assert_eq!((&again[..6], &again[8..end]), (&bytes[..6], &bytes[8..end]), "{version}: {packet:?}");
+
+            let fields = packet.tether.as_mut().expect("the fields of version 1.2");
+            assert_eq!(fields.steps, 0, "a setback is not counted among the other steps");
+            if let Some(Announcement { step, .. }) = fields.announcement {
+                assert!(step.is_setback());
+                assert!((step.by_ns / 1_000_000 - by_ms).abs() < 100, "{version}: {step:?}");
+                was_announced = true;
+            }
+            let setback = fields.setback.as_mut().expect("the fields of version 1.3");
+            assert_eq!(setback.count, bytes[128]);
+            assert_eq!(setback.lead_ms.to_be_bytes(), bytes[129..131]);
+            if setback.count == 1 {
+                assert!((i64::from(setback.lead_ms) + by_ms).abs() < 100, "{version}: {setback:?}");
+                was_made = true;
+            }
+
+            // The recorded flock had no older member, so these bits are clear in all its packets.
+            setback.older_near = 3;
+            let with_older = encode(&packet).unwrap();
+            assert_eq!(with_older[135], bytes[135] | 0b1100_0000);
+            assert_eq!(decode(&with_older).unwrap(), packet);
+        }
+        assert!(was_announced && was_made, "{version}: packets from during and after the setback are stored");
+    }
 }

@@ -1,0 +1,117 @@
+"""The open windows that ``Run.save`` returns, for each kind of window and each fold."""
+
+from __future__ import annotations
+
+import pickle
+import zlib
+from decimal import Decimal
+from pathlib import Path
+from typing import Any
+
+import flocktime.stream as fs
+from tests.compatibility.programs import Results, at, attributes
+
+FIELDS = ("pump", "at", "received", "bar", "code")
+ROWS = [
+    ("a", 10, 12, 2, "B2"),
+    (("b", 7), 20, 22, 0.5, "A17"),
+    ("a", 3610, 23, 9, "C3"),  # Its clock is an hour ahead.
+    ("a", 50, 64, 3, "D4"),
+    ("a", 100, 101, 4, "E5"),
+    ("a", 55, 102, 5, "F6"),  # It corrects a closed window.
+    # The run is saved here.
+    ("a", 58, 110, 6, "G7"),
+    (("b", 7), 105, 112, 1.5, "H8"),
+    ("a", 115, 116, 7, "I9"),
+    ("a", 59, 400, 8, "J1"),  # It is late.
+]
+SAVED_AFTER = 6
+RECORDS = [{**dict(zip(FIELDS, row, strict=True)), "price": Decimal("0.25"), "seen": at(row[1])} for row in ROWS]
+
+#: The entries of format version 1. A reader ignores other entries, so a later version may add them.
+ENTRIES = {
+    "run": "clock records missed steps_back lead finished plain_times unit_checked first_bad",
+    "all windows": "outcomes triggers waiting slices timers open_from kept_from forgotten latest_closed latest_expired",
+    "one window": "key closed changes index panes number start end due state",
+}
+
+
+class Codes:
+    """A custom fold."""
+
+    def create(self) -> frozenset[str]:
+        return frozenset()
+
+    def add(self, state: frozenset[str], record: dict[str, Any]) -> frozenset[str]:
+        return state | {record["code"]}
+
+    def merge(self, earlier: frozenset[str], later: frozenset[str]) -> frozenset[str]:
+        return earlier | later
+
+    def result(self, state: frozenset[str]) -> frozenset[str]:
+        return state
+
+
+def _queries() -> dict[str, Any]:
+    stream = fs.Stream(time="at", arrival="received", unit="s", max_delay=30)
+    totals = {"n": fs.count(), "sum": fs.sum("bar")}
+    other_folds = {
+        "mean": fs.mean("bar"),
+        "price": fs.sum("price"),
+        "min": fs.min("bar"),
+        "max": fs.max("seen"),
+        "first": fs.first("code"),
+        "last": fs.last("code"),
+        "collect": fs.collect("code"),
+        "apply": fs.apply(len, "code"),
+        "custom": Codes(),
+    }
+    return {
+        "tumbling": stream.window(fs.Tumbling(60), by="pump", lateness=120).agg(**totals, **other_folds),
+        "sliding": stream.window(fs.Sliding(60, every=30), by="pump", early=fs.Every(20)).agg(**totals),
+        "session": stream.window(fs.Session(45), by="pump", lateness=120, early=fs.Count(2)).agg(**totals),
+        "day": stream.window(fs.Tumbling("day", zone="Europe/Berlin")).agg(**totals),
+    }
+
+
+def write(folder: Path) -> None:
+    for name, query in _queries().items():
+        run = query.start()
+        run.feed(RECORDS[:SAVED_AFTER])
+        (folder / f"{name}.state").write_bytes(run.save())
+
+
+def read(folder: Path) -> Results:
+    for name, query in _queries().items():
+        state = (folder / f"{name}.state").read_bytes()
+        is_checksum_right = int.from_bytes(state[8:12]) == zlib.crc32(state[12:])
+        yield f"{name}: raw header", [state[:8], is_checksum_right, state[12:16]]
+        for label, value in _contents(pickle.loads(state[14:])):
+            yield f"{name}: raw {label}", value
+
+        run = query.start(state=state)
+        outcomes = [*run.feed(RECORDS[SAVED_AFTER:]), *run.finish()]
+        yield f"{name}: continued", [_outcome(each) for each in outcomes]
+        yield f"{name}: report", attributes(run.report(), "records counted late future bad lead lead_key open")
+
+
+def _contents(data: dict[str, Any]) -> Results:
+    query, windows = data["query"], data["windows"]
+    yield "run", _known(data, "run")
+    yield "settings", query["settings"]
+    # The values of these two entries depend on the version of Python.
+    yield "functions", [sorted(query["functions"]), type(query["python"]).__name__]
+    yield "shared state", _known(windows, "all windows")
+    for kind in ("windows", "sessions"):
+        yield kind, [_known(window, "one window") for window in windows.get(kind, [])]
+
+
+def _known(data: dict[str, Any], part: str) -> dict[str, Any]:
+    return {name: data[name] for name in ENTRIES[part].split() if name in data}
+
+
+def _outcome(outcome: Any) -> object:
+    if isinstance(outcome, fs.Aside):
+        return outcome.position, outcome.reason, outcome.windows
+    replaces = [(pane.start, pane.end, pane.index) for pane in outcome.replaces]
+    return outcome.key, outcome.start, outcome.end, outcome.value, outcome.kind, outcome.index, replaces
