@@ -1,7 +1,7 @@
 """The accepted differences between a release and the present version, each with its reason.
 
-Only a corrected wrong result may be added. The entries with other reasons concern the pre-releases alone: 0.1.0 already behaved as
-the present version does, so restoring the older behaviour would break the programs of later releases.
+Only a corrected wrong result may be added. The entries with other reasons concern the pre-releases alone: 0.1.0 already behaved
+as the present version does, so restoring the older behaviour would break the programs of later releases.
 An entry whose difference no longer occurs fails its test, so remove it then.
 """
 
