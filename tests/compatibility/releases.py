@@ -20,11 +20,14 @@ def stored(release: str, name: str) -> Surface:
 
 
 def of_all_releases(name: str) -> Surface:
-    """The groups and names that any release has in the file of this name."""
+    """The groups and names that any release has in the file of this name, with a value if any release stored one."""
     found: Surface = {}
     for release in RELEASES:
         for group, names in stored(release, name).items():
-            found.setdefault(group, {}).update(names)
+            known = found.setdefault(group, {})
+            for each, value in names.items():
+                if known.get(each) is None:
+                    known[each] = value
     return found
 
 
