@@ -31,7 +31,7 @@ def test_each_benchmark_starts(name: str, capsys: pytest.CaptureFixture[str]) ->
 
 def test_a_missing_library(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """The error says what the benchmark needs, and the exit code is 2."""
-    monkeypatch.delitem(sys.modules, "benches.python.replica_reads", raising=False)
-    monkeypatch.setitem(sys.modules, "psycopg", None)
-    assert benches.main(["replica_reads"]) == 2
+    monkeypatch.delitem(sys.modules, "benches.python.replicated_rows", raising=False)
+    monkeypatch.setitem(sys.modules, "sqlalchemy", None)
+    assert benches.main(["replicated_rows"]) == 2
     assert "It needs flocktime, PostgreSQL." in capsys.readouterr().err

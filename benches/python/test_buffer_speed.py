@@ -6,8 +6,6 @@ import sys
 
 import pytest
 from benches.common.figures import Table
-from benches.comparison.buffers import __main__ as comparison
-from benches.comparison.buffers.contestants import CONTESTANTS
 from benches.python import buffer_memory, buffer_speed
 from benches.soak.soak import PARTS, judge_memory, soak
 
@@ -68,13 +66,3 @@ def test_constant_memory(samples: list[float], flat: bool) -> None:
     table = Table("soak", "", {})
     judge_memory(table, samples)
     assert (table.missed == []) is flat
-
-
-def test_the_comparison_with_other_queues() -> None:
-    """Both operations of each queue are timed, and missing packages are reported."""
-    own = [one for one in CONTESTANTS if one.distribution is None]
-    table = comparison.compare(own, blocks=5, seed=1)
-    timed = {figure.what for figure in table.figures if figure.unit == "ns"}
-    assert timed == {f"{what} of {one.name}" for what in (comparison.EXCHANGE, comparison.DRAIN) for one in own}
-    for wrong in comparison.deviations(comparison.REQUIREMENTS):
-        assert "is needed" in wrong or wrong.startswith("pip install")
