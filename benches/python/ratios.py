@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING, Any
 
 from benches.common import command, timing
 from benches.common.timing import Measurement, Subject, print_figures
-from benches.python import peers, tail
+from benches.python import peers, slowest_calls
 from benches.python.bars import PEER, PEER_CLOCK, REFERENCE, Outcome, judge
 from benches.yardstick.build import BuildError, load_reference
 
@@ -40,7 +40,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         return 2
     measured = timing.measure(timed, blocks=options.blocks, budget_s=BUDGET_S, seed=options.seed)
     outcomes = judge(measured, timed, found)
-    tails = tail.study(Clock().now, options.tail_calls)
+    tails = slowest_calls.study(Clock().now, options.tail_calls)
     data = _as_data(measured, timed, found, outcomes, tails)
     if options.json:
         print(json.dumps(data, indent=2))
@@ -58,7 +58,9 @@ def _parser() -> argparse.ArgumentParser:
     parser = command.parser("ratios", __doc__)
     parser.add_argument("--blocks", type=_blocks, default=60, help="interleaved blocks, %(default)s by default")
     parser.add_argument("--seed", type=int, default=1, help="of the order within the blocks, %(default)s by default")
-    parser.add_argument("--tail-calls", type=_calls, default=tail.CALLS, help="per thread, %(default)s by default")
+    parser.add_argument(
+        "--tail-calls", type=_calls, default=slowest_calls.CALLS, help="per thread, %(default)s by default"
+    )
     parser.add_argument("--without", action="append", choices=sorted(ABSENT), default=[], help="leave these out")
     parser.add_argument("--json", action="store_true", help="print JSON instead of text")
     return parser
@@ -108,7 +110,7 @@ def _as_data(
     timed: Sequence[Subject],
     found: Sequence[peers.Found],
     outcomes: Sequence[Outcome],
-    tails: Sequence[tail.Tail],
+    tails: Sequence[slowest_calls.Tail],
 ) -> dict[str, Any]:
     data: dict[str, Any] = timing.as_data(measured, timed) | {"seed": measured.seed, "peers": peers.as_data(found)}
     data["empty_loop_ns"] = timing.spread(measured.ns(timing.EMPTY))
@@ -123,7 +125,7 @@ def _as_data(
         }
         for one in outcomes
     ]
-    data["tail"] = {"runs": [dataclasses.asdict(one) for one in tails], "cause": tail.explain(tails)}
+    data["tail"] = {"runs": [dataclasses.asdict(one) for one in tails], "cause": slowest_calls.explain(tails)}
     return data
 
 
@@ -132,7 +134,7 @@ def _print(
     timed: Sequence[Subject],
     data: dict[str, Any],
     outcomes: Sequence[Outcome],
-    tails: Sequence[tail.Tail],
+    tails: Sequence[slowest_calls.Tail],
 ) -> None:
     print_figures(measured, timed, data["machine"])
     print(f"\n{'call':10} {'against':24} {'ratio':>7} {'quartiles':>13} {'net':>7} {'bar':>9}  verdict")

@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from benches.common import timing
 from benches.common.timing import EMPTY, Measurement, Spread, Subject
-from benches.python import peers, ratios, tail
+from benches.python import peers, ratios, slowest_calls
 from benches.python.bars import BARS, PEER, PEER_CLOCK, REFERENCE, Outcome, judge
 from benches.yardstick import build
 
@@ -100,15 +100,16 @@ def test_noise_is_reported() -> None:
     assert Outcome(bar, EMPTY, Spread(1.40, 1.38, 1.42)).verdict == "MISSED"
 
 
-def runs(now: list[int], alone: list[int], empty: list[int]) -> list[tail.Tail]:
+def runs(now: list[int], alone: list[int], empty: list[int]) -> list[slowest_calls.Tail]:
     """Return a study with these numbers of waits, one for each interval."""
-    plain = tail.Tail("", 0, 0.0, 1_000_000, 100.0, 90.0, 150.0, 300.0, 900.0, 5e6, 0, None)
+    plain = slowest_calls.Tail("", 0, 0.0, 1_000_000, 100.0, 90.0, 150.0, 300.0, 900.0, 5e6, 0, None)
     return [
         replace(plain, what=what, threads=threads, interval_s=interval_s, caught=caught, caught_median=interval_s * 1e9)
         for what, threads, counts in (
-            (tail.NOW, 2, now), (tail.NOW, 1, alone), (tail.EMPTY, 2, empty), (tail.EMPTY, 1, alone)
+            (slowest_calls.NOW, 2, now), (slowest_calls.NOW, 1, alone),
+            (slowest_calls.EMPTY, 2, empty), (slowest_calls.EMPTY, 1, alone),
         )
-        for interval_s, caught in zip(tail.INTERVALS, counts, strict=True)
+        for interval_s, caught in zip(slowest_calls.INTERVALS, counts, strict=True)
     ]  # fmt: skip
 
 
@@ -123,7 +124,7 @@ def runs(now: list[int], alone: list[int], empty: list[int]) -> list[tail.Tail]:
 )
 def test_the_cause_of_slow_calls(now: list[int], alone: list[int], empty: list[int], shown: bool) -> None:
     """It is the interpreter only if waits depend on its interval, need two threads, and occur with an empty call too."""
-    text = " ".join(tail.explain(runs(now, alone, empty)))
+    text = " ".join(slowest_calls.explain(runs(now, alone, empty)))
     assert ("handing over from thread to thread" in text) is shown
     assert ("not shown by this run" in text) is not shown
 
@@ -131,11 +132,11 @@ def test_the_cause_of_slow_calls(now: list[int], alone: list[int], empty: list[i
 def test_single_calls_are_timed() -> None:
     """The summary contains all calls, exceptions are raised again, and the switch interval is restored."""
     kept = sys.getswitchinterval()
-    one = tail.hammer("x", ().__len__, threads=2, interval_s=0.0005, calls=500)
+    one = slowest_calls.hammer("x", ().__len__, threads=2, interval_s=0.0005, calls=500)
     assert one.calls == 1000
     assert 0 < one.p50 <= one.p99 <= one.p999 <= one.longest
     with pytest.raises(ZeroDivisionError):
-        tail.hammer("x", lambda: 1 // 0, threads=2, interval_s=0.0005, calls=500)
+        slowest_calls.hammer("x", lambda: 1 // 0, threads=2, interval_s=0.0005, calls=500)
     assert sys.getswitchinterval() == kept
 
 
