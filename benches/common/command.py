@@ -9,13 +9,13 @@ from dataclasses import fields
 from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
-from benches.common.figures import markdown, print_table, short
-from benches.common.processes import HarnessError
+from tests.campaigns.common.figures import markdown, print_table, short
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Collection, Mapping, Sequence
 
-    from benches.common.figures import Table
+    from tests.campaigns.common.figures import Table
 
     Rows = Mapping[str, Callable[[Any], Table]]
 

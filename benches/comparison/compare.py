@@ -13,10 +13,11 @@ from pathlib import Path
 from textwrap import fill
 from typing import TYPE_CHECKING
 
-from benches.common import command, timing
-from benches.common.timing import print_figures
+from benches.common import command
 from benches.comparison.pins import pinned
 from benches.python import peers
+from tests.campaigns.common import timing
+from tests.campaigns.common.timing import print_figures
 
 from flocktime import Clock
 from flocktime._backend import pure_backend

@@ -23,10 +23,10 @@ from contextlib import ExitStack
 from pathlib import Path
 
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
 from benches.embedded_member.servers import COMMANDS, WORKERS, Server
 from benches.host_page.records import memory
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 from flocktime import Clock, Flock, Timestamp
 from flocktime.flock import new_key

@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from statistics import median
 from typing import TYPE_CHECKING, TypeVar
 
-from benches.common.processes import THREAD, ChildProcess, HarnessError, cpu_ns, on_one_processor
 from benches.flock.capture import PacketCapture, dropped
 from benches.flock.cluster import TestCluster, pause
+from tests.campaigns.common.processes import THREAD, ChildProcess, HarnessError, cpu_ns, on_one_processor
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -10,7 +10,7 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import Self
 
-from benches.common.processes import HarnessError
+from tests.campaigns.common.processes import HarnessError
 
 __all__ = ["Datagram", "PacketCapture", "dropped", "need_root"]
 

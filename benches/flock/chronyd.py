@@ -8,7 +8,7 @@ from __future__ import annotations
 import subprocess
 from typing import TYPE_CHECKING
 
-from benches.common.processes import HarnessError
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

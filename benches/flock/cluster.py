@@ -11,8 +11,8 @@ from itertools import combinations
 from statistics import median
 from typing import TYPE_CHECKING, Any, Self
 
-from benches.common.processes import ChildProcess, HarnessError, gather
 from benches.flock.oscillator import raw_ns
+from tests.campaigns.common.processes import ChildProcess, HarnessError, gather
 
 from flocktime.flock import new_key
 

@@ -9,7 +9,7 @@ import time
 from pathlib import Path
 from typing import Self
 
-from benches.common.processes import HarnessError
+from tests.campaigns.common.processes import HarnessError
 
 __all__ = ["Daemons", "require"]
 

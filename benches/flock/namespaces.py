@@ -14,8 +14,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Self
 
-from benches.common.processes import HarnessError
 from benches.flock.daemons import Daemons
+from tests.campaigns.common.processes import HarnessError
 
 __all__ = ["Hosts", "available", "own_loopback"]
 

@@ -22,7 +22,7 @@ from dataclasses import asdict, dataclass
 from itertools import combinations, count
 from typing import Any
 
-from benches.common.processes import ChildProcess, HarnessError
+from tests.campaigns.common.processes import ChildProcess, HarnessError
 
 __all__ = ["Conditions", "relay"]
 

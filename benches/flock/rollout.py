@@ -7,8 +7,8 @@ import time
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from benches.common.processes import HarnessError
 from benches.flock.cluster import MemberConfig, pause
+from tests.campaigns.common.processes import HarnessError
 
 from flocktime import Timestamp
 

@@ -12,13 +12,13 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from benches.common.figures import Figure, quantile
-from benches.common.processes import ROOT, HarnessError
 from benches.flock import __main__ as command
 from benches.flock.capture import Datagram, PacketCapture
 from benches.flock.cluster import Instant, MemberConfig, TestCluster
 from benches.flock.namespaces import Hosts, available
 from benches.flock.oscillator import raw_ns
+from tests.campaigns.common.figures import Figure, quantile
+from tests.campaigns.common.processes import ROOT, HarnessError
 
 #: Starts two members, stops one of them, prints their process ids, and waits to be killed.
 ABANDONED = """

@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from benches.common.processes import ChildProcess, HarnessError
 from benches.host_page.journal import CAPACITY, STAMP, STARTED, Journal
 from benches.host_page.records import latest, memory
+from tests.campaigns.common.processes import ChildProcess, HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

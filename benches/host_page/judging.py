@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from benches.common.figures import Table
+    from tests.campaigns.common.figures import Table
 
 __all__ = ["Verdict"]
 

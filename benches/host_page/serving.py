@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import IO, TYPE_CHECKING
 
-from benches.common.processes import ROOT, HarnessError
 from benches.host_page.journal import STAMP
+from tests.campaigns.common.processes import ROOT, HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

@@ -5,13 +5,13 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
-from benches.common.timing import EMPTY, FLOCKTIME, PURE, TIME_NS
 from benches.python.peers import CLOCK, Found
+from tests.campaigns.common.timing import EMPTY, FLOCKTIME, PURE, TIME_NS
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
-    from benches.common.timing import Measurement, Spread, Subject
+    from tests.campaigns.common.timing import Measurement, Spread, Subject
 
 __all__ = ["BARS", "PEER", "PEER_CLOCK", "REFERENCE", "Bar", "Outcome", "judge", "net_ratio"]
 

@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterable, Sequence
 from itertools import repeat
 from typing import Any
 
-from benches.common.timing import clock_ns
+from tests.campaigns.common.timing import clock_ns
 
 __all__ = ["batch", "consumed_batch", "consumed_singly", "given", "pairs", "singly", "timestamped_pairs"]
 

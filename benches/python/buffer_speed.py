@@ -15,12 +15,12 @@ from functools import partial
 from queue import SimpleQueue
 from typing import TYPE_CHECKING, Any
 
-from benches.common import timing
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.timing import TIMED_BY, Subject
 from benches.python import buffer_forms as forms
 from benches.python import buffer_memory
+from tests.campaigns.common import timing
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.timing import TIMED_BY, Subject
 
 from flocktime import Clock, EventBuffer
 

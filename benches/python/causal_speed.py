@@ -14,11 +14,11 @@ from random import Random
 from statistics import mean
 from typing import TYPE_CHECKING, Any
 
-from benches.common import timing
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.timing import TIMED_BY, Subject, clock_ns
 from benches.python import services
+from tests.campaigns.common import timing
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.timing import TIMED_BY, Subject, clock_ns
 
 from flocktime.order import CausalBuffer, VersionVector
 

@@ -14,7 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
 from benches.common.command import run
-from benches.common.figures import Table
+from tests.campaigns.common.figures import Table
 
 import flocktime.stream as fs
 

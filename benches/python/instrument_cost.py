@@ -21,7 +21,7 @@ from statistics import median
 from typing import Any
 
 from benches.common import command
-from benches.common.figures import Table
+from tests.campaigns.common.figures import Table
 
 import flocktime
 

@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING
 from uuid import uuid4
 
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
 from confluent_kafka import Consumer
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 import flocktime.stream as fs
 

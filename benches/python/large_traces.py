@@ -19,8 +19,8 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, NamedTuple
 
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

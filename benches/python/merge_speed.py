@@ -16,8 +16,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 from flocktime import Timestamp
 

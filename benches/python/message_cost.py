@@ -18,11 +18,11 @@ import requests
 import uuid_utils
 import whenever
 from asgi_correlation_id import CorrelationIdMiddleware
-from benches.common import timing
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.timing import Spread, Subject
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
+from tests.campaigns.common import timing
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.timing import Spread, Subject
 
 from flocktime import BACKEND, Clock, EventBuffer, Flock
 from flocktime.flock import new_key

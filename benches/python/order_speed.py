@@ -16,8 +16,8 @@ from time import perf_counter
 from typing import TYPE_CHECKING, Any
 
 from benches.common import command
-from benches.common.figures import Table, print_table
 from benches.python.order_world import World, harmed
+from tests.campaigns.common.figures import Table, print_table
 
 from flocktime import Clock, Timestamp
 from flocktime.order import in_order

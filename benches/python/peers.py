@@ -10,8 +10,8 @@ from dataclasses import dataclass
 from importlib import import_module, metadata
 from typing import TYPE_CHECKING, Any
 
-from benches.common import timing
-from benches.common.timing import Subject, clock_ns
+from tests.campaigns.common import timing
+from tests.campaigns.common.timing import Subject, clock_ns
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence

@@ -13,11 +13,12 @@ import json
 import sys
 from typing import TYPE_CHECKING, Any
 
-from benches.common import command, timing
-from benches.common.timing import Measurement, Subject, print_figures
+from benches.common import command
 from benches.python import peers, slowest_calls
 from benches.python.bars import PEER, PEER_CLOCK, REFERENCE, Outcome, judge
 from benches.yardstick.build import BuildError, load_reference
+from tests.campaigns.common import timing
+from tests.campaigns.common.timing import Measurement, Subject, print_figures
 
 from flocktime import Clock
 from flocktime._backend import pure_backend

@@ -15,8 +15,8 @@ from typing import TYPE_CHECKING, Any
 
 import sqlalchemy as sa
 from benches.common.command import run
-from benches.common.figures import Table
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
+from tests.campaigns.common.figures import Table
 from tests.databases import postgres_primary
 
 from flocktime import Clock

@@ -21,8 +21,8 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
 
 from benches.common.command import run
-from benches.common.figures import Table
 from benches.python.call_world import System
+from tests.campaigns.common.figures import Table
 
 from flocktime.cli.main import main as flocktime
 

@@ -21,7 +21,7 @@ from time import process_time, time
 from typing import TYPE_CHECKING, Any
 
 from benches.common.command import run
-from benches.common.figures import Table
+from tests.campaigns.common.figures import Table
 
 import flocktime.stream as fs
 from flocktime import EventBuffer

@@ -8,11 +8,11 @@ from dataclasses import replace
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from benches.common import timing
-from benches.common.timing import EMPTY, Measurement, Spread, Subject
 from benches.python import peers, ratios, slowest_calls
 from benches.python.bars import BARS, PEER, PEER_CLOCK, REFERENCE, Outcome, judge
 from benches.yardstick import build
+from tests.campaigns.common import timing
+from tests.campaigns.common.timing import EMPTY, Measurement, Spread, Subject
 
 if TYPE_CHECKING:
     from pathlib import Path

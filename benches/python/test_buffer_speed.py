@@ -5,9 +5,9 @@ from __future__ import annotations
 import sys
 
 import pytest
-from benches.common.figures import Table
 from benches.python import buffer_memory, buffer_speed
 from benches.soak.soak import PARTS, judge_memory, soak
+from tests.campaigns.common.figures import Table
 
 ON_LINUX = pytest.mark.skipif(sys.platform != "linux", reason="resident memory is read from /proc")
 

@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import pytest
-from benches.common.timing import TIME_NS
 from benches.python import flock_speed
+from tests.campaigns.common.timing import TIME_NS
 
 from flocktime.cli.bench.command import VOTES
 

@@ -17,8 +17,8 @@ from threading import Barrier, Thread
 from typing import TYPE_CHECKING
 
 from benches.common.command import run
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 from flocktime import Clock, EventBuffer
 

@@ -15,7 +15,7 @@ import time
 from typing import TYPE_CHECKING
 
 from benches.common.command import run
-from benches.common.figures import Table, quantile, spread_us
+from tests.campaigns.common.figures import Table, quantile, spread_us
 
 from flocktime import BACKEND, Clock, Timestamp
 from flocktime.testing import SkewedSource

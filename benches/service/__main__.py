@@ -25,9 +25,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from benches.common import command
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
 from benches.host_page.serving import SETTINGS, served
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

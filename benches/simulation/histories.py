@@ -13,7 +13,7 @@ from functools import partial
 from statistics import median
 
 from benches.common import command
-from benches.common.figures import Table
+from tests.campaigns.common.figures import Table
 from tests.simulation.histories import History, run
 
 

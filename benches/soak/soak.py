@@ -9,9 +9,9 @@ from statistics import median
 from time import monotonic
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
 from benches.python.buffer_memory import resident_bytes
 from benches.soak.loads import Load, Tally, Worker, loads
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

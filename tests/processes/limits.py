@@ -4,8 +4,9 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from benches.common.figures import Table, print_table
 from benches.flock.options import Options
+
+from tests.campaigns.common.figures import Table, print_table
 
 __all__ = ["STRICT", "assert_limits", "options_for"]
 

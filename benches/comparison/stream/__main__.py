@@ -18,9 +18,9 @@ from time import process_time, time
 from typing import TYPE_CHECKING, Any
 
 from benches.common import command
-from benches.common.timing import describe_machine
 from benches.comparison.pins import deviations
 from benches.comparison.stream.contestants import CONTESTANTS, DELAY_MS, SECOND_MS
+from tests.campaigns.common.timing import describe_machine
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -20,8 +20,8 @@ from benches.python.flock_speed import speed
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from benches.common.figures import Table
     from benches.flock.options import Options
+    from tests.campaigns.common.figures import Table
 
 __all__ = ["BY_NAME_ONLY", "DEFAULTS", "ROWS"]
 

@@ -12,13 +12,13 @@ from math import nan
 from statistics import fmean, linear_regression
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
 from benches.flock.chronyd import Chronyd
 from benches.flock.cluster import MemberConfig, TestCluster, pause
 from benches.flock.compared import MAX_LEFT_OUT_PERCENT
 from benches.flock.daemons import Daemons, require
 from benches.flock.namespaces import Hosts
 from benches.flock.oscillator import read_clock
+from tests.campaigns.common.figures import Table, quantile
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
-from benches.common.processes import THREAD, cpu_ns, gather
 from benches.flock.cluster import TestCluster, member_configs, pause
 from benches.flock.rows.skew import settled
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import THREAD, cpu_ns, gather
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

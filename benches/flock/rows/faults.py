@@ -7,9 +7,9 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
 from benches.flock.cluster import TestCluster, member_configs, pause
 from benches.flock.rows.skew import settled
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

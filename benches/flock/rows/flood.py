@@ -7,13 +7,13 @@ from contextlib import ExitStack
 from statistics import median
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
 from benches.flock.attack import REFUSALS, Attack, Counts, Ratio, Sent
 from benches.flock.capture import need_root
 from benches.flock.cluster import TestCluster, member_configs
 from benches.flock.compared import add_synchronised, compare
 from benches.flock.namespaces import own_loopback
 from benches.flock.rows.skew import settled
+from tests.campaigns.common.figures import Table, quantile
 
 if TYPE_CHECKING:
     from benches.flock.options import Options

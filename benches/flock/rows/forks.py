@@ -4,8 +4,8 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
 from benches.flock.cluster import TestCluster, member_configs
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from benches.flock.options import Options

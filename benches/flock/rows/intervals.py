@@ -7,9 +7,9 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
 from benches.flock.cluster import TestCluster, member_configs, pause
 from benches.flock.oscillator import raw_ns
+from tests.campaigns.common.figures import Table, quantile
 
 if TYPE_CHECKING:
     from benches.flock.cluster import MemberConfig

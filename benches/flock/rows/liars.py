@@ -10,11 +10,11 @@ from itertools import cycle
 from math import nan, sqrt
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
-from benches.common.processes import HarnessError
 from benches.flock.cluster import TestCluster, member_configs, pause
 from benches.flock.compared import EVERY_S, Compared, add_synchronised
 from benches.flock.rows.skew import settled
+from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

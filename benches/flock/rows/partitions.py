@@ -6,11 +6,11 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
 from benches.flock.cluster import TestCluster, member_configs, pause
 from benches.flock.namespaces import Hosts
 from benches.flock.rows.faults import add_ticks, recovery_s
 from benches.flock.rows.skew import settled
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from benches.flock.options import Options

@@ -9,11 +9,11 @@ from collections import Counter
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile, spread_us
-from benches.common.processes import HarnessError
 from benches.flock.cluster import TestCluster, member_configs, pause
 from benches.flock.compared import add_synchronised, compare
 from benches.flock.relay import Conditions, relay
+from tests.campaigns.common.figures import Table, quantile, spread_us
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Iterator

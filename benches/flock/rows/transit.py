@@ -5,9 +5,9 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
 from benches.flock.cluster import MemberConfig, TestCluster, pause
 from benches.flock.rows.skew import settled
+from tests.campaigns.common.figures import Table, quantile
 
 if TYPE_CHECKING:
     from benches.flock.options import Options

@@ -9,11 +9,11 @@ from dataclasses import dataclass
 from itertools import product
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
-from benches.common.processes import HarnessError
 from benches.flock.cluster import TestCluster
 from benches.flock.compared import add_synchronised
 from benches.flock.rollout import Rollout
+from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

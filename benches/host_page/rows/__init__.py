@@ -13,8 +13,8 @@ from benches.host_page.rows.throughput import throughput
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from benches.common.figures import Table
     from benches.host_page.options import Options
+    from tests.campaigns.common.figures import Table
 
 __all__ = ["ROWS"]
 

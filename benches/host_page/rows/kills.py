@@ -6,13 +6,13 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table, quantile
 from benches.host_page import power
 from benches.host_page.group import ProcessGroup
 from benches.host_page.journal import STARTED
 from benches.host_page.judging import Verdict
 from benches.host_page.records import blocks
 from benches.host_page.workloads import PAGE_STATE, PAGE_STATES, QUEUED_NS
+from tests.campaigns.common.figures import Table, quantile
 
 if TYPE_CHECKING:
     import random

@@ -6,8 +6,8 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
 from benches.host_page.serving import ask, gunicorn, served
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from benches.host_page.options import Options

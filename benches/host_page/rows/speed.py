@@ -7,9 +7,9 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benches.common import timing
-from benches.common.figures import Table
-from benches.common.timing import Subject
+from tests.campaigns.common import timing
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.timing import Subject
 
 from flocktime import Clock
 

@@ -8,11 +8,11 @@ from statistics import median
 from time import monotonic_ns
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
-from benches.common.processes import HarnessError
 from benches.host_page.group import TIMEOUT_S, ProcessGroup
 from benches.host_page.records import confirmed, latest
 from benches.host_page.workloads import BEYOND_BOUND, GAP_WORDS, GAPS, LAST_NS, REGRESSIONS, STAMPS
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     import random

@@ -5,11 +5,11 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from benches.common.figures import Table
 from benches.host_page.group import ProcessGroup
 from benches.host_page.journal import CAPACITY
 from benches.host_page.judging import Verdict
 from benches.host_page.workloads import BEGUN, ENDED
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from benches.host_page.options import Options

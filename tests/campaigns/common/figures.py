@@ -6,7 +6,7 @@ from dataclasses import asdict, dataclass, field
 from math import isfinite, isnan
 from typing import TYPE_CHECKING, Any
 
-from benches.common.timing import describe_machine
+from tests.campaigns.common.timing import describe_machine
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
 __all__ = ["ROOT", "THREAD", "ChildProcess", "HarnessError", "cpu_ns", "gather", "on_one_processor"]
 
-ROOT = Path(__file__).resolve().parents[2]
+ROOT = Path(__file__).resolve().parents[3]
 #: Time limit of an answer.
 TIMEOUT_S = 60.0
 #: The name of a member's thread. The operating system keeps fifteen characters.
