@@ -22,7 +22,7 @@ from benches.common import command
 from benches.comparison import wall
 from benches.comparison.checks import CHECKS
 from benches.comparison.contestants import CONTESTANTS, NotOffered
-from benches.yardstick.build import BuildError
+from tests.campaigns.common.compiler import BuildError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

@@ -7,7 +7,7 @@ import os
 import sys
 from typing import TYPE_CHECKING
 
-from benches.yardstick.build import BuildError, compile_shared
+from tests.campaigns.common.compiler import BuildError, compile_shared
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -12,7 +12,7 @@ import tempfile
 import threading
 from pathlib import Path
 
-from benches.yardstick.build import compile_shared
+from tests.campaigns.common.compiler import compile_shared
 
 PR_SET_PDEATHSIG = 1
 HERE = Path(__file__).resolve().parent

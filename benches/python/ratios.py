@@ -16,8 +16,9 @@ from typing import TYPE_CHECKING, Any
 from benches.common import command
 from benches.python import peers, slowest_calls
 from benches.python.bars import PEER, PEER_CLOCK, REFERENCE, Outcome, judge
-from benches.yardstick.build import BuildError, load_reference
+from benches.yardstick.build import load_reference
 from tests.campaigns.common import timing
+from tests.campaigns.common.compiler import BuildError
 from tests.campaigns.common.timing import Measurement, Subject, print_figures
 
 from flocktime import Clock

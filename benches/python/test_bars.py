@@ -12,6 +12,7 @@ from benches.python import peers, ratios, slowest_calls
 from benches.python.bars import BARS, PEER, PEER_CLOCK, REFERENCE, Outcome, judge
 from benches.yardstick import build
 from tests.campaigns.common import timing
+from tests.campaigns.common.compiler import BuildError, compile_shared
 from tests.campaigns.common.timing import EMPTY, Measurement, Spread, Subject
 
 if TYPE_CHECKING:
@@ -157,7 +158,7 @@ def test_the_c_reference() -> None:
 def test_a_missing_compiler(monkeypatch: pytest.MonkeyPatch) -> None:
     """The error contains the compilers that were tried, and the exit code is 2."""
     monkeypatch.setenv("CC", "no-such-compiler")
-    with pytest.raises(build.BuildError, match="no C compiler: looked for no-such-compiler"):
+    with pytest.raises(BuildError, match="no C compiler: looked for no-such-compiler"):
         build.load_reference()
     assert ratios.main(["--blocks", "5"]) == 2
 
@@ -166,5 +167,5 @@ def test_a_failing_compiler_is_quoted(tmp_path: Path) -> None:
     """The error contains the compiler's message."""
     source = tmp_path / "broken.c"
     source.write_text("this is no C\n")
-    with pytest.raises(build.BuildError, match=r"broken\.c"):
-        build.compile_shared(source, tmp_path / "broken.so")
+    with pytest.raises(BuildError, match=r"broken\.c"):
+        compile_shared(source, tmp_path / "broken.so")
