@@ -11,11 +11,11 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from benches.host_page import records
 from hypothesis import HealthCheck, settings
 
 import flocktime
 from tests import quick
+from tests.campaigns.host_page import records
 from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
 
 #: These tests configure Django or call ``instrument``, which changes a process for good. So they run only if you name them.

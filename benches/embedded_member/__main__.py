@@ -24,9 +24,9 @@ from pathlib import Path
 
 from benches.common.command import run
 from benches.embedded_member.servers import COMMANDS, WORKERS, Server
-from benches.host_page.records import memory
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.host_page.records import memory
 
 from flocktime import Clock, Flock, Timestamp
 from flocktime.flock import new_key

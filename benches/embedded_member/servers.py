@@ -11,8 +11,8 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
-from benches.host_page.serving import SETTINGS, TIMEOUT_S
 from tests.campaigns.common.processes import ROOT
+from tests.campaigns.host_page.serving import SETTINGS, TIMEOUT_S
 from tests.celery_on_files import make_app, wait
 
 from flocktime import Timestamp

@@ -11,8 +11,8 @@ import sys
 from typing import TYPE_CHECKING
 
 from benches.common.command import run_rows
-from benches.host_page.options import Options
-from benches.host_page.rows import ROWS
+from tests.campaigns.host_page.options import Options
+from tests.campaigns.host_page.rows import ROWS
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

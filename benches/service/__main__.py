@@ -25,9 +25,9 @@ from pathlib import Path
 from typing import TYPE_CHECKING
 
 from benches.common import command
-from benches.host_page.serving import SETTINGS, served
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.host_page.serving import SETTINGS, served
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence

@@ -13,7 +13,6 @@ from pathlib import Path
 from uuid import UUID
 
 import pytest
-from benches.host_page import records
 
 from flocktime import Clock, Flock, Timestamp
 from flocktime.cli.main import main
@@ -21,6 +20,7 @@ from flocktime.integrations.headers import extract
 from flocktime.order import VersionVector
 from flocktime.replay import read_log
 from flocktime.testing import ManualSource
+from tests.campaigns.host_page import records
 from tests.cli.test_status import server
 from tests.compatibility import kafka_job, traces
 from tests.compatibility.record import AFTER, LOG, forms

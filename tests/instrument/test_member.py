@@ -10,7 +10,6 @@ import time
 from contextlib import ExitStack
 
 import pytest
-from benches.host_page.records import memory
 
 from flocktime import Clock, Flock
 from flocktime._backend import require_compiled_backend
@@ -18,6 +17,7 @@ from flocktime.flock import new_key
 from flocktime.flock._page_files import read_report
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
+from tests.campaigns.host_page.records import memory
 from tests.support import environment
 from tests.unit.flocks import until
 

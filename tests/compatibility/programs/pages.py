@@ -14,10 +14,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from benches.host_page import records
-
 from flocktime import Clock, Timestamp
 from flocktime.testing import SkewedSource
+from tests.campaigns.host_page import records
 from tests.compatibility.programs import Results, attempt
 
 DAY_US = 86_400_000_000

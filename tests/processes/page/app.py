@@ -4,8 +4,7 @@ from __future__ import annotations
 
 import os
 
-from benches.host_page.app import clock, service
-
+from tests.campaigns.host_page.app import clock, service
 from tests.processes.page.work import followed
 
 __all__ = ["application", "asgi"]

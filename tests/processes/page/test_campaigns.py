@@ -1,4 +1,7 @@
-"""The measurements of ``benches/host_page``, shortened, with limits for busy machines. ``--campaign`` runs them in full."""
+"""The measurements of ``tests/campaigns/host_page``, shortened, with limits for busy machines.
+
+``--campaign`` runs them in full.
+"""
 
 from __future__ import annotations
 
@@ -7,16 +10,16 @@ from pathlib import Path
 from random import Random
 
 import pytest
-from benches.host_page import power
-from benches.host_page.options import Options
-from benches.host_page.records import blocks, latest
-from benches.host_page.rows.kills import kills, reboots
-from benches.host_page.rows.prefork import prefork
-from benches.host_page.rows.speed import speed
-from benches.host_page.rows.takeover import takeover
-from benches.host_page.rows.throughput import throughput
 
 from flocktime import Clock
+from tests.campaigns.host_page import power
+from tests.campaigns.host_page.options import Options
+from tests.campaigns.host_page.records import blocks, latest
+from tests.campaigns.host_page.rows.kills import kills, reboots
+from tests.campaigns.host_page.rows.prefork import prefork
+from tests.campaigns.host_page.rows.speed import speed
+from tests.campaigns.host_page.rows.takeover import takeover
+from tests.campaigns.host_page.rows.throughput import throughput
 from tests.processes.children import forked
 from tests.processes.limits import STRICT, assert_limits
 

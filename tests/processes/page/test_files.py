@@ -17,10 +17,10 @@ from collections.abc import Callable
 from pathlib import Path
 
 import pytest
-from benches.host_page.records import BLOCK, RECORDS_AT, memory
 
 from flocktime import Clock, ClockError, LeaseExpired, PageError, Timestamp
 from flocktime.testing import SkewedSource
+from tests.campaigns.host_page.records import BLOCK, RECORDS_AT, memory
 from tests.processes.children import forked
 from tests.processes.page.mounts import break_disk, failing_disk, in_memory, run
 

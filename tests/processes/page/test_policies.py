@@ -20,10 +20,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
-from benches.host_page.records import memory
 
 from flocktime import Clock, EventBuffer, LeaseExpired, PageError, Timestamp
 from flocktime.testing import ManualSource
+from tests.campaigns.host_page.records import memory
 from tests.processes.children import forked
 from tests.processes.page.work import now_after_refusals
 from tests.support import NOW_US

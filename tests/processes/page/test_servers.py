@@ -8,9 +8,9 @@ import sys
 from pathlib import Path
 
 import pytest
-from benches.host_page.serving import ask, gunicorn, served, uvicorn
 
 from flocktime import Clock
+from tests.campaigns.host_page.serving import ask, gunicorn, served, uvicorn
 from tests.processes.page import work
 from tests.processes.page.work import assert_one_clock, in_order
 from tests.support import ROOT, environment

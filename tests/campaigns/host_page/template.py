@@ -1,7 +1,7 @@
 """A process that has imported flocktime and forks the processes of a benchmark, so that their start excludes the import.
 
-``python -m benches.host_page.template`` reads one JSON object a line. ``fork`` runs a workload in a child, and ``reap`` waits for
-the end of a child. When the input ends, all children are killed.
+``python -m tests.campaigns.host_page.template`` reads one JSON object a line. ``fork`` runs a workload in a child, and
+``reap`` waits for the end of a child. When the input ends, all children are killed.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ import sys
 import traceback
 from typing import Any
 
-from benches.host_page.workloads import WORKLOADS
+from tests.campaigns.host_page.workloads import WORKLOADS
 
 __all__ = ["main"]
 

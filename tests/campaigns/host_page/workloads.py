@@ -12,11 +12,10 @@ from pathlib import Path
 from time import monotonic_ns
 from typing import TYPE_CHECKING, Any
 
-from benches.host_page.journal import CAPACITY, STARTED, Journal
-from benches.host_page.records import confirmed_bound, mapped, memory
-
 from flocktime import Clock, Timestamp
 from flocktime.testing import SkewedSource
+from tests.campaigns.host_page.journal import CAPACITY, STARTED, Journal
+from tests.campaigns.host_page.records import confirmed_bound, mapped, memory
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence

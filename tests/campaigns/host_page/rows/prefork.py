@@ -6,11 +6,11 @@ import tempfile
 from pathlib import Path
 from typing import TYPE_CHECKING
 
-from benches.host_page.serving import ask, gunicorn, served
 from tests.campaigns.common.figures import Table
+from tests.campaigns.host_page.serving import ask, gunicorn, served
 
 if TYPE_CHECKING:
-    from benches.host_page.options import Options
+    from tests.campaigns.host_page.options import Options
 
 __all__ = ["prefork"]
 

@@ -7,14 +7,13 @@ from datetime import timedelta
 from pathlib import Path
 from typing import TYPE_CHECKING
 
+from flocktime import Clock
 from tests.campaigns.common import timing
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.timing import Subject
 
-from flocktime import Clock
-
 if TYPE_CHECKING:
-    from benches.host_page.options import Options
+    from tests.campaigns.host_page.options import Options
 
 __all__ = ["speed"]
 

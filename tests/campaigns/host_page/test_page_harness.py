@@ -9,11 +9,13 @@ from random import Random
 from typing import Any
 
 import pytest
-from benches.host_page import __main__ as command
-from benches.host_page import power
-from benches.host_page.journal import Journal
-from benches.host_page.judging import Verdict
-from benches.host_page.records import (
+
+from flocktime import Clock
+from flocktime.testing import ManualSource
+from tests.campaigns.host_page import power
+from tests.campaigns.host_page.journal import Journal
+from tests.campaigns.host_page.judging import Verdict
+from tests.campaigns.host_page.records import (
     BOUND_AT,
     CONFIRMED_AT,
     RECORDS_AT,
@@ -24,9 +26,6 @@ from benches.host_page.records import (
     latest,
     mapped,
 )
-
-from flocktime import Clock
-from flocktime.testing import ManualSource
 
 NOW_US = 1_767_225_600_000_000
 
@@ -166,13 +165,3 @@ def test_a_power_failure_may_tear_the_last_record(tmp_path: Path) -> None:
         assert (blocks(page) == earlier) == (what == "lost")
         found.add(what)
     assert found == set(power.TORN)
-
-
-def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
-    """Without arguments the command lists its measurements. It refuses unknown ones, and prints the seed and the results."""
-    assert command.main([]) == 0
-    assert "takeover" in capsys.readouterr().out
-    assert command.main(["no-such-row"]) == 2
-    assert "no row no-such-row; the rows are kills" in capsys.readouterr().err
-    assert command.main(["throughput", "--stamps", "1000", "--seed", "7", "--check"]) == 0
-    assert "seed 7" in capsys.readouterr().out

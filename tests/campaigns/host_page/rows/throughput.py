@@ -5,14 +5,14 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from benches.host_page.group import ProcessGroup
-from benches.host_page.journal import CAPACITY
-from benches.host_page.judging import Verdict
-from benches.host_page.workloads import BEGUN, ENDED
 from tests.campaigns.common.figures import Table
+from tests.campaigns.host_page.group import ProcessGroup
+from tests.campaigns.host_page.journal import CAPACITY
+from tests.campaigns.host_page.judging import Verdict
+from tests.campaigns.host_page.workloads import BEGUN, ENDED
 
 if TYPE_CHECKING:
-    from benches.host_page.options import Options
+    from tests.campaigns.host_page.options import Options
 
 __all__ = ["throughput"]
 

@@ -6,19 +6,19 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING
 
-from benches.host_page import power
-from benches.host_page.group import ProcessGroup
-from benches.host_page.journal import STARTED
-from benches.host_page.judging import Verdict
-from benches.host_page.records import blocks
-from benches.host_page.workloads import PAGE_STATE, PAGE_STATES, QUEUED_NS
 from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.host_page import power
+from tests.campaigns.host_page.group import ProcessGroup
+from tests.campaigns.host_page.journal import STARTED
+from tests.campaigns.host_page.judging import Verdict
+from tests.campaigns.host_page.records import blocks
+from tests.campaigns.host_page.workloads import PAGE_STATE, PAGE_STATES, QUEUED_NS
 
 if TYPE_CHECKING:
     import random
 
-    from benches.host_page.group import PageProcess
-    from benches.host_page.options import Options
+    from tests.campaigns.host_page.group import PageProcess
+    from tests.campaigns.host_page.options import Options
 
 __all__ = ["START_MS", "kills", "reboots"]
 

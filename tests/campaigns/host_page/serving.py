@@ -12,8 +12,8 @@ from contextlib import contextmanager
 from dataclasses import dataclass, field
 from typing import IO, TYPE_CHECKING
 
-from benches.host_page.journal import STAMP
 from tests.campaigns.common.processes import ROOT, HarnessError
+from tests.campaigns.host_page.journal import STAMP
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -26,12 +26,12 @@ TIMEOUT_S = 60.0
 KEPT = 100
 #: The environment variable with the path of the page, for ``app``.
 PAGE = "HOST_PAGE"
-SETTINGS = "--config=python:benches.host_page.gunicorn_settings"
+SETTINGS = "--config=python:tests.campaigns.host_page.gunicorn_settings"
 
 
 def gunicorn(*, preload: bool) -> list[str]:
     """The command, without the socket. With ``preload`` the master opens the page."""
-    return ["gunicorn", SETTINGS, *(["--preload"] if preload else []), "benches.host_page.app:application"]
+    return ["gunicorn", SETTINGS, *(["--preload"] if preload else []), "tests.campaigns.host_page.app:application"]
 
 
 def uvicorn(workers: int) -> list[str]:
@@ -39,7 +39,7 @@ def uvicorn(workers: int) -> list[str]:
     quiet = ["--no-access-log", "--log-level", "warning", "--lifespan", "off"]
     # By default uvicorn kills a worker that needs five seconds to start, as on a busy machine.
     patient = f"--timeout-worker-healthcheck={TIMEOUT_S:.0f}"
-    return ["uvicorn", "--workers", str(workers), patient, *quiet, "benches.host_page.app:asgi"]
+    return ["uvicorn", "--workers", str(workers), patient, *quiet, "tests.campaigns.host_page.app:asgi"]
 
 
 @contextmanager

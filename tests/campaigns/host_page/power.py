@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from benches.host_page.records import BLOCK, confirmed, latest, memory, record
+from tests.campaigns.host_page.records import BLOCK, confirmed, latest, memory, record
 
 if TYPE_CHECKING:
     import random

@@ -8,18 +8,18 @@ from statistics import median
 from time import monotonic_ns
 from typing import TYPE_CHECKING
 
-from benches.host_page.group import TIMEOUT_S, ProcessGroup
-from benches.host_page.records import confirmed, latest
-from benches.host_page.workloads import BEYOND_BOUND, GAP_WORDS, GAPS, LAST_NS, REGRESSIONS, STAMPS
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.host_page.group import TIMEOUT_S, ProcessGroup
+from tests.campaigns.host_page.records import confirmed, latest
+from tests.campaigns.host_page.workloads import BEYOND_BOUND, GAP_WORDS, GAPS, LAST_NS, REGRESSIONS, STAMPS
 
 if TYPE_CHECKING:
     import random
     from collections.abc import Iterable
 
-    from benches.host_page.group import PageProcess
-    from benches.host_page.options import Options
+    from tests.campaigns.host_page.group import PageProcess
+    from tests.campaigns.host_page.options import Options
 
 __all__ = ["takeover"]
 

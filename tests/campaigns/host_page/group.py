@@ -10,9 +10,9 @@ from dataclasses import dataclass
 from pathlib import Path
 from typing import TYPE_CHECKING, Any, Self
 
-from benches.host_page.journal import CAPACITY, STAMP, STARTED, Journal
-from benches.host_page.records import latest, memory
 from tests.campaigns.common.processes import ChildProcess, HarnessError
+from tests.campaigns.host_page.journal import CAPACITY, STAMP, STARTED, Journal
+from tests.campaigns.host_page.records import latest, memory
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
@@ -48,7 +48,7 @@ class ProcessGroup:
         self.dead: list[PageProcess] = []
         self._highest = bytes(STAMP)
         self._journal_count = 0
-        self._template = ChildProcess("template", "benches.host_page.template")
+        self._template = ChildProcess("template", "tests.campaigns.host_page.template")
 
     def start(self, work: str, journal: Journal | None = None, **values: Any) -> PageProcess:
         """Start a process that runs ``workloads.WORKLOADS[work]`` with these values."""
