@@ -13,11 +13,11 @@ from datetime import timedelta
 from typing import TYPE_CHECKING
 
 from benches.common.command import run
-from benches.flock.cluster import TestCluster, member_configs
 from tests.campaigns.common import timing
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 from tests.campaigns.common.timing import TIME_NS, Subject
+from tests.campaigns.flock.cluster import TestCluster, member_configs
 
 from flocktime import Clock, NotReady
 from flocktime.flock import Flock

@@ -4,9 +4,8 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 
-from benches.flock.options import Options
-
 from tests.campaigns.common.figures import Table, print_table
+from tests.campaigns.flock.options import Options
 
 __all__ = ["STRICT", "assert_limits", "options_for"]
 

@@ -1,4 +1,4 @@
-"""The measurements of ``benches/flock``: short, with few members and wide limits. ``--campaign`` runs them in full."""
+"""The measurements of ``tests/campaigns/flock``: short, with few members and wide limits. ``--campaign`` runs them in full."""
 
 from __future__ import annotations
 
@@ -9,19 +9,19 @@ import sys
 from dataclasses import replace
 
 import pytest
-from benches.flock.namespaces import available
-from benches.flock.rows.chrony import PROGRAMS, chrony
-from benches.flock.rows.cost import PEERS, cost
-from benches.flock.rows.faults import faults
-from benches.flock.rows.flood import flood
-from benches.flock.rows.forks import forks
-from benches.flock.rows.intervals import intervals
-from benches.flock.rows.liars import liars
-from benches.flock.rows.partitions import partitions
-from benches.flock.rows.skew import busy, headers, loopback, relayed
-from benches.flock.rows.transit import transit
-from benches.flock.rows.upgrade import upgrade
 
+from tests.campaigns.flock.namespaces import available
+from tests.campaigns.flock.rows.chrony import PROGRAMS, chrony
+from tests.campaigns.flock.rows.cost import PEERS, cost
+from tests.campaigns.flock.rows.faults import faults
+from tests.campaigns.flock.rows.flood import flood
+from tests.campaigns.flock.rows.forks import forks
+from tests.campaigns.flock.rows.intervals import intervals
+from tests.campaigns.flock.rows.liars import liars
+from tests.campaigns.flock.rows.partitions import partitions
+from tests.campaigns.flock.rows.skew import busy, headers, loopback, relayed
+from tests.campaigns.flock.rows.transit import transit
+from tests.campaigns.flock.rows.upgrade import upgrade
 from tests.processes.limits import STRICT, assert_limits, options_for
 from tests.support import needs_compiled_backend
 

@@ -11,10 +11,9 @@ from itertools import combinations
 from statistics import median
 from typing import TYPE_CHECKING, Any, Self
 
-from benches.flock.oscillator import raw_ns
-from tests.campaigns.common.processes import ChildProcess, HarnessError, gather
-
 from flocktime.flock import new_key
+from tests.campaigns.common.processes import ChildProcess, HarnessError, gather
+from tests.campaigns.flock.oscillator import raw_ns
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator, Sequence
@@ -22,7 +21,7 @@ if TYPE_CHECKING:
 
 __all__ = ["Instant", "MemberConfig", "TestCluster", "member_configs", "pause"]
 
-MODULE = "benches.flock.member"
+MODULE = "tests.campaigns.flock.member"
 #: Clocks are sampled at an instant this far in the future, so that all members get the command before it.
 AHEAD_NS = 30_000_000
 #: The largest errors of the artificial clocks.

@@ -1,4 +1,4 @@
-"""A relay that delays, loses, duplicates and reorders datagrams: ``python -m benches.flock.relay CONFIG``.
+"""A relay that delays, loses, duplicates and reorders datagrams: ``python -m tests.campaigns.flock.relay CONFIG``.
 
 Members identify each other by the sender address of datagrams, so each pair has two sockets. A datagram from ``a`` to the socket
 that represents ``b`` is sent to ``b`` from the socket that represents ``a``. Standard input takes commands, as in ``member``.
@@ -59,7 +59,7 @@ def relay(
     if pairs > MAX_DESCRIPTORS:
         raise HarnessError(f"{len(addresses)} members need {pairs} sockets, and a relay has at most {MAX_DESCRIPTORS}")
     config = {"addresses": addresses, "conditions": asdict(conditions), "seed": seed}
-    child = ChildProcess("relay", "benches.flock.relay", [json.dumps(config)])
+    child = ChildProcess("relay", "tests.campaigns.flock.relay", [json.dumps(config)])
     try:
         return child, child.ask("ports")
     except BaseException:

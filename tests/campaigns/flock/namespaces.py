@@ -14,8 +14,8 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Self
 
-from benches.flock.daemons import Daemons
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.flock.daemons import Daemons
 
 __all__ = ["Hosts", "available", "own_loopback"]
 

@@ -13,7 +13,7 @@ from tests.campaigns.common.processes import HarnessError
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from benches.flock.daemons import Daemons
+    from tests.campaigns.flock.daemons import Daemons
 
 __all__ = ["Chronyd"]
 

@@ -1,4 +1,4 @@
-"""A member of a flock as a process: ``python -m benches.flock.member CONFIG``.
+"""A member of a flock as a process: ``python -m tests.campaigns.flock.member CONFIG``.
 
 ``CONFIG`` is a JSON object. Standard input takes one command a line, also a JSON object, and each gets one line as its answer.
 The process ends with its standard input or its parent.
@@ -20,15 +20,14 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Any
 
-from benches.flock.http_service import HttpService
-from benches.flock.interval_checker import IntervalChecker
-from benches.flock.oscillator import line_at, mapped, raw_ns, read_clock, wait_until
-from benches.flock.ticks import Ticker
-
 from flocktime import BACKEND, NotReady
 from flocktime.flock import Flock
 from flocktime.integrations.headers import FLOCK_HEADER, extract, inject
 from flocktime.testing import SkewedSource
+from tests.campaigns.flock.http_service import HttpService
+from tests.campaigns.flock.interval_checker import IntervalChecker
+from tests.campaigns.flock.oscillator import line_at, mapped, raw_ns, read_clock, wait_until
+from tests.campaigns.flock.ticks import Ticker
 
 #: Rolling upgrades also run this program with versions that never step.
 HAS_AUTO_STEP = "auto_step" in signature(Flock).parameters

@@ -7,7 +7,7 @@ import time
 from collections import Counter
 from typing import TYPE_CHECKING, Any
 
-from benches.flock.oscillator import raw_ns
+from tests.campaigns.flock.oscillator import raw_ns
 
 if TYPE_CHECKING:
     from flocktime import Clock

@@ -7,13 +7,13 @@ from collections import Counter
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import TestCluster, member_configs, pause
-from benches.flock.oscillator import raw_ns
 from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.flock.cluster import TestCluster, member_configs, pause
+from tests.campaigns.flock.oscillator import raw_ns
 
 if TYPE_CHECKING:
-    from benches.flock.cluster import MemberConfig
-    from benches.flock.options import Options
+    from tests.campaigns.flock.cluster import MemberConfig
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["intervals"]
 

@@ -4,32 +4,25 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING, Any
 
-from benches.flock.rows.chrony import chrony
-from benches.flock.rows.cost import cost
-from benches.flock.rows.faults import faults
-from benches.flock.rows.flood import flood
-from benches.flock.rows.forks import forks
-from benches.flock.rows.intervals import intervals
-from benches.flock.rows.liars import liars
-from benches.flock.rows.partitions import partitions
-from benches.flock.rows.skew import busy, headers, loopback, relayed
-from benches.flock.rows.transit import transit
-from benches.flock.rows.upgrade import upgrade
-from benches.python.flock_speed import speed
+from tests.campaigns.flock.rows.chrony import chrony
+from tests.campaigns.flock.rows.cost import cost
+from tests.campaigns.flock.rows.faults import faults
+from tests.campaigns.flock.rows.flood import flood
+from tests.campaigns.flock.rows.forks import forks
+from tests.campaigns.flock.rows.intervals import intervals
+from tests.campaigns.flock.rows.liars import liars
+from tests.campaigns.flock.rows.partitions import partitions
+from tests.campaigns.flock.rows.skew import busy, headers, loopback, relayed
+from tests.campaigns.flock.rows.transit import transit
+from tests.campaigns.flock.rows.upgrade import upgrade
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from benches.flock.options import Options
     from tests.campaigns.common.figures import Table
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["BY_NAME_ONLY", "DEFAULTS", "ROWS"]
-
-
-def now(options: Options) -> Table:
-    """Speed of now() and update() on a flock's clock, a plain clock and time.time_ns, in one run."""
-    return speed(seed=options.seed, round_s=options.round_s)
-
 
 ROWS: dict[str, Callable[[Options], Table]] = {
     "loopback": loopback,
@@ -44,7 +37,6 @@ ROWS: dict[str, Callable[[Options], Table]] = {
     "forks": forks,
     "transit": transit,
     "intervals": intervals,
-    "now": now,
     "chrony": chrony,
     "upgrade": upgrade,
 }

@@ -7,14 +7,14 @@ import time
 from dataclasses import replace
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import TestCluster, member_configs, pause
-from benches.flock.rows.skew import settled
 from tests.campaigns.common.figures import Table
+from tests.campaigns.flock.cluster import TestCluster, member_configs, pause
+from tests.campaigns.flock.rows.skew import settled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["add_ticks", "faults", "recovery_s"]
 

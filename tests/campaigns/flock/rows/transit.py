@@ -5,12 +5,12 @@ from __future__ import annotations
 import time
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import MemberConfig, TestCluster, pause
-from benches.flock.rows.skew import settled
 from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.flock.cluster import MemberConfig, TestCluster, pause
+from tests.campaigns.flock.rows.skew import settled
 
 if TYPE_CHECKING:
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["transit"]
 

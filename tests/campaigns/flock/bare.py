@@ -1,4 +1,4 @@
-"""A bare receive loop as a process: ``python -m benches.flock.bare``. Each command returns its address and count."""
+"""A bare receive loop as a process: ``python -m tests.campaigns.flock.bare``. Each command returns its address and count."""
 
 from __future__ import annotations
 

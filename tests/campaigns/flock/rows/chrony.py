@@ -12,18 +12,18 @@ from math import nan
 from statistics import fmean, linear_regression
 from typing import TYPE_CHECKING
 
-from benches.flock.chronyd import Chronyd
-from benches.flock.cluster import MemberConfig, TestCluster, pause
-from benches.flock.compared import MAX_LEFT_OUT_PERCENT
-from benches.flock.daemons import Daemons, require
-from benches.flock.namespaces import Hosts
-from benches.flock.oscillator import read_clock
 from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.flock.chronyd import Chronyd
+from tests.campaigns.flock.cluster import MemberConfig, TestCluster, pause
+from tests.campaigns.flock.compared import MAX_LEFT_OUT_PERCENT
+from tests.campaigns.flock.daemons import Daemons, require
+from tests.campaigns.flock.namespaces import Hosts
+from tests.campaigns.flock.oscillator import read_clock
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["chrony"]
 

@@ -4,10 +4,14 @@ from __future__ import annotations
 
 from random import Random
 
-from benches.flock.cluster import Instant, MemberConfig, TestCluster
-from benches.flock.oscillator import mapped, raw_ns
+import pytest
 
 from flocktime.testing import SkewedSource
+from tests.campaigns.flock.cluster import Instant, MemberConfig, TestCluster
+from tests.campaigns.flock.oscillator import mapped, raw_ns
+from tests.support import needs_compiled_backend
+
+pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
 #: The largest error of a measurement, nanoseconds. Skews of flocks are microseconds.
 MAX_ERROR_NS = 1000

@@ -12,18 +12,21 @@ from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
-from benches.flock import __main__ as command
-from benches.flock.capture import Datagram, PacketCapture
-from benches.flock.cluster import Instant, MemberConfig, TestCluster
-from benches.flock.namespaces import Hosts, available
-from benches.flock.oscillator import raw_ns
+
 from tests.campaigns.common.figures import Figure, quantile
 from tests.campaigns.common.processes import ROOT, HarnessError
+from tests.campaigns.flock.capture import Datagram, PacketCapture
+from tests.campaigns.flock.cluster import Instant, MemberConfig, TestCluster
+from tests.campaigns.flock.namespaces import Hosts, available
+from tests.campaigns.flock.oscillator import raw_ns
+from tests.support import needs_compiled_backend
+
+pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
 #: Starts two members, stops one of them, prints their process ids, and waits to be killed.
 ABANDONED = """
 import signal, sys
-from benches.flock.cluster import MemberConfig, TestCluster
+from tests.campaigns.flock.cluster import MemberConfig, TestCluster
 cluster = TestCluster()
 cluster.start(MemberConfig("a"), MemberConfig("b"))
 cluster.members["b"].send_signal(signal.SIGSTOP)
@@ -130,18 +133,6 @@ def test_only_synchronised_members_count_in_a_skew() -> None:
     assert sorted(instant.pairs_ns(synchronised=False)) == [5, 95, 100]
     assert instant.pairs_ns(["a", "c"]) == []
     assert instant.max_skew_ns() == 100
-
-
-def test_the_command(capsys: pytest.CaptureFixture[str]) -> None:
-    """Without arguments the command lists its measurements. It refuses unknown ones, and prints the seed and the results."""
-    assert command.main([]) == 0
-    assert "loopback" in capsys.readouterr().out
-    assert command.main(["no-such-row"]) == 2
-    assert "no row no-such-row; the rows are loopback" in capsys.readouterr().err
-    assert command.main(["forks", "--round", "0.05", "--seed", "7", "--check"]) == 0
-    shown = capsys.readouterr().out
-    assert "seed 7" in shown
-    assert "timestamps issued twice" in shown
 
 
 @pytest.mark.skipif(not hasattr(os, "geteuid") or os.geteuid() != 0, reason="capturing packets needs root")

@@ -14,8 +14,8 @@ if TYPE_CHECKING:
     import random
     from collections.abc import Iterable, Sequence
 
-    from benches.flock.cluster import Instant, TestCluster
     from tests.campaigns.common.figures import Table
+    from tests.campaigns.flock.cluster import Instant, TestCluster
 
 __all__ = ["EVERY_S", "Compared", "add_synchronised", "compare"]
 

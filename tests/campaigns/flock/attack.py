@@ -8,9 +8,9 @@ from dataclasses import dataclass
 from statistics import median
 from typing import TYPE_CHECKING, TypeVar
 
-from benches.flock.capture import PacketCapture, dropped
-from benches.flock.cluster import TestCluster, pause
 from tests.campaigns.common.processes import THREAD, ChildProcess, HarnessError, cpu_ns, on_one_processor
+from tests.campaigns.flock.capture import PacketCapture, dropped
+from tests.campaigns.flock.cluster import TestCluster, pause
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -92,10 +92,10 @@ class Attack:
         self.member = cluster.members[name]
         self.address = cluster.addresses[name]
         self._port = int(self.address.rpartition(":")[2])
-        self._bare = stack.enter_context(ChildProcess("the bare loop", "benches.flock.bare"))
+        self._bare = stack.enter_context(ChildProcess("the bare loop", "tests.campaigns.flock.bare"))
         self._bare_address: str = self._bare.ask("hello")["address"]
         self._flooder = stack.enter_context(
-            ChildProcess("the flooder", "benches.flock.flooder", [json.dumps({"seed": seed})])
+            ChildProcess("the flooder", "tests.campaigns.flock.flooder", [json.dumps({"seed": seed})])
         )
         self._outgoing = stack.enter_context(PacketCapture(self.address))
         self._peers = set(cluster.addresses.values())

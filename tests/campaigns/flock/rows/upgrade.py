@@ -9,16 +9,16 @@ from dataclasses import dataclass
 from itertools import product
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import TestCluster
-from benches.flock.compared import add_synchronised
-from benches.flock.rollout import Rollout
 from tests.campaigns.common.figures import Table, quantile
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.flock.cluster import TestCluster
+from tests.campaigns.flock.compared import add_synchronised
+from tests.campaigns.flock.rollout import Rollout
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["upgrade"]
 

@@ -10,16 +10,16 @@ from itertools import cycle
 from math import nan, sqrt
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import TestCluster, member_configs, pause
-from benches.flock.compared import EVERY_S, Compared, add_synchronised
-from benches.flock.rows.skew import settled
 from tests.campaigns.common.figures import Table, quantile
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.flock.cluster import TestCluster, member_configs, pause
+from tests.campaigns.flock.compared import EVERY_S, Compared, add_synchronised
+from tests.campaigns.flock.rows.skew import settled
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["liars"]
 

@@ -4,11 +4,11 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import TestCluster, member_configs
 from tests.campaigns.common.figures import Table
+from tests.campaigns.flock.cluster import TestCluster, member_configs
 
 if TYPE_CHECKING:
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["forks"]
 

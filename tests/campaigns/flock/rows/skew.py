@@ -9,16 +9,16 @@ from collections import Counter
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING
 
-from benches.flock.cluster import TestCluster, member_configs, pause
-from benches.flock.compared import add_synchronised, compare
-from benches.flock.relay import Conditions, relay
 from tests.campaigns.common.figures import Table, quantile, spread_us
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.flock.cluster import TestCluster, member_configs, pause
+from tests.campaigns.flock.compared import add_synchronised, compare
+from tests.campaigns.flock.relay import Conditions, relay
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
 
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["busy", "headers", "loopback", "relayed", "settled"]
 

@@ -1,4 +1,4 @@
-"""A process that sends many datagrams to an address: ``python -m benches.flock.flooder CONFIG``.
+"""A process that sends many datagrams to an address: ``python -m tests.campaigns.flock.flooder CONFIG``.
 
 Forged and replayed datagrams have random sender addresses in 127.0.0.0/8, which needs the right to open raw sockets.
 """

@@ -7,16 +7,16 @@ from contextlib import ExitStack
 from statistics import median
 from typing import TYPE_CHECKING
 
-from benches.flock.attack import REFUSALS, Attack, Counts, Ratio, Sent
-from benches.flock.capture import need_root
-from benches.flock.cluster import TestCluster, member_configs
-from benches.flock.compared import add_synchronised, compare
-from benches.flock.namespaces import own_loopback
-from benches.flock.rows.skew import settled
 from tests.campaigns.common.figures import Table, quantile
+from tests.campaigns.flock.attack import REFUSALS, Attack, Counts, Ratio, Sent
+from tests.campaigns.flock.capture import need_root
+from tests.campaigns.flock.cluster import TestCluster, member_configs
+from tests.campaigns.flock.compared import add_synchronised, compare
+from tests.campaigns.flock.namespaces import own_loopback
+from tests.campaigns.flock.rows.skew import settled
 
 if TYPE_CHECKING:
-    from benches.flock.options import Options
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["flood"]
 

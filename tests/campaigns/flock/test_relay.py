@@ -8,8 +8,9 @@ from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
 import pytest
-from benches.flock.relay import Conditions, relay
+
 from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.flock.relay import Conditions, relay
 
 #: As many datagrams as fit into the buffer of a socket, in case the receiver is late.
 COUNT = 150

@@ -7,16 +7,15 @@ import time
 from dataclasses import dataclass, field, replace
 from typing import TYPE_CHECKING, Any
 
-from benches.flock.cluster import MemberConfig, pause
-from tests.campaigns.common.processes import HarnessError
-
 from flocktime import Timestamp
+from tests.campaigns.common.processes import HarnessError
+from tests.campaigns.flock.cluster import MemberConfig, pause
 
 if TYPE_CHECKING:
     from collections.abc import Callable
 
-    from benches.flock.cluster import TestCluster
-    from benches.flock.options import Options
+    from tests.campaigns.flock.cluster import TestCluster
+    from tests.campaigns.flock.options import Options
 
 __all__ = ["Observed", "Rollout"]
 
