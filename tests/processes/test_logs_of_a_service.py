@@ -1,4 +1,4 @@
-"""The trial of ``benches/service``, shortened. ``--campaign`` runs it in full."""
+"""The trial of ``tests/campaigns/service``, shortened. ``--campaign`` runs it in full."""
 
 from __future__ import annotations
 
@@ -21,7 +21,7 @@ def test_no_record_is_lost(campaign: bool) -> None:
     """While workers are killed and the configuration changes, all records of living workers are written, in order."""
     for needed in ("fastapi", "gunicorn", "opentelemetry.instrumentation.logging.handler"):
         pytest.importorskip(needed, reason=f"{needed} is not installed")
-    from benches.service.__main__ import measure
+    from tests.campaigns.service.trial import measure
 
     hardened = "kill" if shutil.which("systemd-analyze") else "none"
     assert_limits(measure(requests=10_000 if campaign else 200, filter=hardened))

@@ -1,6 +1,6 @@
 """Run a command under the system call filter of a hardened unit of systemd.
 
-    python benches/service/system_calls.py kill COMMAND
+    python tests/campaigns/service/system_calls.py kill COMMAND
 
 Instead of ``kill``, ``EPERM`` has the effect of ``SystemCallErrorNumber=EPERM``.
 """

@@ -20,11 +20,11 @@ from opentelemetry.sdk.metrics import MeterProvider
 from opentelemetry.sdk.metrics.export import ConsoleMetricExporter, PeriodicExportingMetricReader
 from opentelemetry.sdk.trace import TracerProvider
 from opentelemetry.sdk.trace.export import BatchSpanProcessor, ConsoleSpanExporter
-from tests.campaigns.host_page.serving import PAGE
 
 from flocktime import Clock, EventBuffer
 from flocktime.integrations.asgi import FlocktimeMiddleware
 from flocktime.integrations.logging import EventBufferHandler
+from tests.campaigns.host_page.serving import PAGE
 
 try:
     from opentelemetry.sdk.logs import LoggerProvider
