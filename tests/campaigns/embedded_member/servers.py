@@ -11,14 +11,13 @@ from contextlib import closing, suppress
 from http.client import HTTPConnection, HTTPException
 from pathlib import Path
 
+from flocktime import Timestamp
 from tests.campaigns.common.processes import ROOT
 from tests.campaigns.host_page.serving import SETTINGS, TIMEOUT_S
 from tests.celery_on_files import make_app, wait
 
-from flocktime import Timestamp
-
 WORKERS = 3
-_APP = "benches.embedded_member.app"
+_APP = "tests.campaigns.embedded_member.app"
 _GUNICORN = f"gunicorn {SETTINGS} --workers={WORKERS} --threads=1 --bind=fd://{{fd}} {_APP}:wsgi()"
 COMMANDS = {
     "gunicorn": f"{_GUNICORN} --worker-class=sync",
