@@ -5,30 +5,22 @@ It is the growth of a new interpreter's resident memory, including clocks and Py
 
 from __future__ import annotations
 
-import os
 import subprocess
 import sys
-from pathlib import Path
 
-__all__ = ["CAPACITY", "measure", "resident_bytes"]
+from tests.campaigns.common.processes import ROOT, resident_bytes
+
+__all__ = ["CAPACITY", "measure"]
 
 CAPACITY = 65_536
 #: Enough that the granularity of the allocator does not matter.
 BUFFERS = 32
-STATM = Path("/proc/self/statm")
-
-
-def resident_bytes() -> float:
-    """Return the resident memory of this process, or NaN if it is not known."""
-    try:
-        return float(int(STATM.read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE"))
-    except OSError:
-        return float("nan")
 
 
 def measure() -> float:
     """Return the bytes of one buffer, measured in a new process."""
-    ran = subprocess.run([sys.executable, "-P", __file__], capture_output=True, text=True, check=True)
+    command = [sys.executable, "-m", "benches.python.buffer_memory"]
+    ran = subprocess.run(command, cwd=ROOT, capture_output=True, text=True, check=True)
     return float(ran.stdout)
 
 

@@ -15,8 +15,8 @@ import sys
 from typing import TYPE_CHECKING
 
 from benches.common import command
-from benches.soak.soak import LEAST_S, soak
 from tests.campaigns.common.figures import print_table
+from tests.campaigns.soak.soak import LEAST_S, soak
 
 if TYPE_CHECKING:
     from collections.abc import Sequence

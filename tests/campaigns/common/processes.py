@@ -19,13 +19,14 @@ if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
     from types import TracebackType
 
-__all__ = ["ROOT", "THREAD", "ChildProcess", "HarnessError", "cpu_ns", "gather", "on_one_processor"]
+__all__ = ["ROOT", "THREAD", "ChildProcess", "HarnessError", "cpu_ns", "gather", "on_one_processor", "resident_bytes"]
 
 ROOT = Path(__file__).resolve().parents[3]
 #: Time limit of an answer.
 TIMEOUT_S = 60.0
 #: The name of a member's thread. The operating system keeps fifteen characters.
 THREAD = "flocktime-flock"
+STATM = Path("/proc/self/statm")
 
 
 class HarnessError(Exception):
@@ -157,6 +158,14 @@ def cpu_ns(pid: int, thread: str | None = None) -> int | None:
             if thread is None or (task / "comm").read_text().strip() == thread:
                 spent = (spent or 0) + int((task / "schedstat").read_text().split()[0])
     return spent
+
+
+def resident_bytes() -> float:
+    """Return the resident memory of this process, or NaN if it is not known."""
+    try:
+        return float(int(STATM.read_text().split()[1]) * os.sysconf("SC_PAGE_SIZE"))
+    except OSError:
+        return float("nan")
 
 
 @contextmanager

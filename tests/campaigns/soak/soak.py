@@ -9,9 +9,9 @@ from statistics import median
 from time import monotonic
 from typing import TYPE_CHECKING
 
-from benches.python.buffer_memory import resident_bytes
-from benches.soak.loads import Load, Tally, Worker, loads
 from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import resident_bytes
+from tests.campaigns.soak.loads import Load, Tally, Worker, loads
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence

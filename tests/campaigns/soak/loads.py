@@ -164,7 +164,7 @@ def watch(buffer: EventBuffer, tally: Tally) -> None:
         repr(buffer)
 
 
-def short_lives(buffer: EventBuffer, tally: Tally) -> None:  # noqa: ARG001 it creates its own buffers
+def short_lives(buffer: EventBuffer, tally: Tally) -> None:  # it creates its own buffers
     """Create buffers, and delete them while they contain events."""
     while not buffer.closed:
         brief = EventBuffer(100, overflow="drop_oldest")
