@@ -17,8 +17,8 @@ from time import process_time
 from typing import TYPE_CHECKING, Any
 
 from benches.common.command import run
-from benches.python.odd_logs import ODD_LOGS
 from tests.campaigns.common.figures import Table
+from tests.replay.odd_logs import ODD_LOGS
 
 import flocktime.stream as fs
 from flocktime.order import CausalBuffer, Progress, VersionVector

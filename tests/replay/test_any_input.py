@@ -9,11 +9,11 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
-from benches.python.odd_logs import ODD_LOGS
 from hypothesis import given
 from hypothesis import strategies as st
 
 from flocktime.replay import LogError, read_log, replay
+from tests.replay.odd_logs import ODD_LOGS
 
 #: Fragments of all formats, so that random combinations get beyond the first check.
 LINES = ('a {"a":1}', 'a {"a":2, "b":1}', 'b {"b":1, "a":1}', '1767225600000 a {"a":1}', "{", "}", '{"', "x", " ", "",
