@@ -5,11 +5,11 @@ from __future__ import annotations
 from datetime import timedelta
 
 import pytest
-from benches.python import order_speed
-from benches.python.order_world import Event, Outcome
 
 from flocktime import BACKEND, Timestamp
 from flocktime.order import Ordered
+from tests.order.mistakes import simulated
+from tests.order.order_world import Event, Outcome
 
 pytestmark = pytest.mark.skipif(BACKEND == "pure", reason="the same Python code runs on both backends")
 
@@ -18,7 +18,7 @@ def test_connections_that_are_silent_slow_and_break(seed: int, campaign: bool) -
     """No event is lost, contradicts causality without a flag, or is called late although it arrived in time. A feed whose
     clock is an hour ahead makes no other event late or wait.
     """
-    table = order_speed.simulated(seed=seed, runs=200 if campaign else 9, seconds=20 if campaign else 4)
+    table = simulated(seed=seed, runs=200 if campaign else 9, seconds=20 if campaign else 4)
     assert table.missed == []
     counted = {figure.what: figure.value for figure in table.figures if figure.most is None}
     assert all(value > 0 for value in counted.values()), f"the connections were too good: {counted}"
