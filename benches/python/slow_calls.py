@@ -8,44 +8,26 @@ Takes 1 min. Needs rich.
 
 from __future__ import annotations
 
-import json
 import os
 import subprocess
 import sys
-from contextlib import redirect_stdout
-from io import StringIO
 from itertools import islice
 from pathlib import Path
 from random import Random
 from tempfile import TemporaryDirectory
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from benches.common.command import run
-from benches.python.call_world import System
 from tests.campaigns.common.figures import Table
-
-from flocktime.cli.main import main as flocktime
+from tests.cli.call_world import System
+from tests.cli.costliest import names_the_costliest, write_spans
 
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
+    from collections.abc import Sequence
 
-__all__ = ["measure", "names_the_costliest"]
+__all__ = ["measure"]
 
 SPANS, MOST_S = 91_500, 5.0
-#: If the costs of two services differ by less, either may be named.
-CLEARLY = 1.1
-
-
-def names_the_costliest(system: System, file: Path) -> bool | None:
-    """Whether the command names the service whose slow calls cost most; ``None`` if two cost about the same."""
-    costs_us = system.true_costs_us()
-    first, *others = sorted(costs_us, key=lambda name: -costs_us[name])
-    if others and costs_us[first] < CLEARLY * costs_us[others[0]]:
-        return None
-    _write(system.spans(), file)
-    with redirect_stdout(StringIO()) as printed:
-        flocktime(["tail", "--json", str(file)])
-    return bool(json.loads(printed.getvalue())["costs_most"]["service"] == first)
 
 
 def measure(*, seed: int, systems: int) -> Table:
@@ -57,17 +39,13 @@ def measure(*, seed: int, systems: int) -> Table:
         clear = [named for world in worlds if (named := names_the_costliest(world, file)) is not None]
         table.add("systems in which one service costs 10 % more than the others", len(clear))
         table.add("of these, that service is named in", sum(clear), most=len(clear), least=len(clear))
-        _write(islice(System(Random(seed), requests=SPANS // 3).spans(), SPANS), file)
+        write_spans(islice(System(Random(seed), requests=SPANS // 3).spans(), SPANS), file)
         start = os.times()
         subprocess.run([sys.executable, "-m", "flocktime", "tail", file], check=True, stdout=subprocess.DEVNULL)
         end = os.times()
         seconds = end.children_user + end.children_system - start.children_user - start.children_system
         table.add(f"{SPANS:,} spans, processor time", seconds, "s", most=MOST_S)
     return table
-
-
-def _write(spans: Iterable[dict[str, Any]], file: Path) -> None:
-    file.write_text(json.dumps(list(spans)), encoding="utf-8")
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -7,8 +7,6 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 import pytest
-from benches.python.call_world import System
-from benches.python.slow_calls import names_the_costliest
 
 from flocktime.cli.main import _parser
 from flocktime.cli.tail.report import as_json
@@ -16,6 +14,8 @@ from flocktime.replay._tail.calls import ServiceNames, calls_by_request
 from flocktime.replay._tail.cost import expected_slowest
 from flocktime.replay._tail.slow_calls import evaluated
 from flocktime.replay.formats import read_spans
+from tests.cli.call_world import System
+from tests.cli.costliest import names_the_costliest
 from tests.replay.test_traces import path_of
 from tests.support import count_steps
 
