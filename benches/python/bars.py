@@ -6,14 +6,15 @@ from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
 from benches.python.peers import CLOCK, Found
-from tests.campaigns.common.timing import EMPTY, FLOCKTIME, PURE, TIME_NS
+from tests.campaigns.common.timing import FLOCKTIME, PURE, TIME_NS
+from tests.cli.net_ratio import net_ratio
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
 
     from tests.campaigns.common.timing import Measurement, Spread, Subject
 
-__all__ = ["BARS", "PEER", "PEER_CLOCK", "REFERENCE", "Bar", "Outcome", "judge", "net_ratio"]
+__all__ = ["BARS", "PEER", "PEER_CLOCK", "REFERENCE", "Bar", "Outcome", "judge"]
 
 REFERENCE = "C reference"
 #: The fastest of all installed peers, and the fastest of those that are clocks.
@@ -118,9 +119,3 @@ def _outcome(measured: Measurement, bar: Bar, ours: Subject, opponent: Subject |
         return Outcome(bar)
     above, below = (opponent, ours) if bar.faster else (ours, opponent)
     return Outcome(bar, opponent, measured.ratio(above, below), net_ratio(measured, above, below))
-
-
-def net_ratio(measured: Measurement, subject: Subject, against: Subject) -> float | None:
-    """The ratio without the loop, from medians; ``None`` if the other one is not slower than an empty loop."""
-    above, below = (measured.ns(one).median - measured.ns(EMPTY).median / one.results for one in (subject, against))
-    return above / below if below > 0 else None

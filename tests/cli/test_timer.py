@@ -6,10 +6,10 @@ import gc
 from typing import TYPE_CHECKING
 
 import pytest
-from benches.python.bars import net_ratio
 
 from flocktime.cli.bench import timer
 from flocktime.cli.bench.timer import EMPTY, MIN_BLOCKS, Measurement, Spread, Subject
+from tests.cli.net_ratio import net_ratio
 
 if TYPE_CHECKING:
     from collections.abc import Iterable
