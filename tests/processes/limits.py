@@ -1,4 +1,4 @@
-"""Runs measurements of ``benches`` as tests: shortened, or in full with ``--campaign``."""
+"""Runs measurements of ``tests/campaigns`` as tests: shortened, or in full with ``--campaign``."""
 
 from __future__ import annotations
 

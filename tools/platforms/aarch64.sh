@@ -42,7 +42,7 @@ aarch64_kernel() {
   rm -r "$root/usr/share"
   ln --symbolic --force python3.11 "$root/usr/bin/python"
   mkdir -p "$root"/{dev,proc,sys,tmp,flocktime}
-  cp -r benches docs tests tools README.md pyproject.toml "$root/flocktime"
+  cp -r docs tests tools README.md pyproject.toml "$root/flocktime"
   echo '127.0.0.1 localhost' > "$root/etc/hosts"
   echo 'root:x:0:0::/tmp:/bin/sh' > "$root/etc/passwd"
   cp tools/platforms/init "$root"
