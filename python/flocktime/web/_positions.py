@@ -13,12 +13,25 @@ from typing import Final
 
 from flocktime._backend import Timestamp
 
-__all__ = ["START", "Received", "Unverified", "follows", "is_watermark", "moved", "requested", "watermark_id"]
+__all__ = [
+    "START",
+    "Received",
+    "Unverified",
+    "follows",
+    "in_epoch_of",
+    "is_watermark",
+    "later",
+    "moved",
+    "requested",
+    "watermark_id",
+    "without_epoch",
+]
 
 #: The position of a reader whose feed was still empty.
 START: Final = b"0" * 32
 #: The id of a watermark consists of the epoch and time (17 digits), this mark, and the checksum (8 digits).
 _MARK: Final = b"ffffeed"
+_EPOCH_DIGITS: Final = 4
 _TIME_DIGITS: Final = 17
 _MICROSECOND: Final = 1 << 60
 
@@ -49,9 +62,24 @@ def moved(position: bytes, steps: int) -> bytes:
     return b"%032x" % min(max(0, int(position, 16) + steps), Timestamp.MAX.to_int())
 
 
+def later(position: bytes, us: int) -> bytes:
+    """The position this many microseconds later, within the range of timestamps."""
+    return moved(position, us * _MICROSECOND)
+
+
+def without_epoch(position: bytes) -> bytes:
+    """The digits after the epoch, by which the times of different epochs can be compared."""
+    return position[_EPOCH_DIGITS:]
+
+
+def in_epoch_of(other: bytes, position: bytes) -> bytes:
+    """The position with its epoch replaced by the epoch of ``other``."""
+    return other[:_EPOCH_DIGITS] + without_epoch(position)
+
+
 def watermark_id(watermark: bytes, previous: bytes) -> bytes:
     """The id for a watermark after the message ``previous``. It is rounded down, so that its promise still holds."""
-    rounded = moved(watermark, -_MICROSECOND)[:_TIME_DIGITS] + _suffix(previous)
+    rounded = later(watermark, -1)[:_TIME_DIGITS] + _suffix(previous)
     return rounded if previous < rounded <= watermark else previous
 
 

@@ -15,7 +15,7 @@ from collections import OrderedDict
 from collections.abc import AsyncIterator, Callable, Iterable, Mapping
 from functools import cache, partial
 from types import MappingProxyType
-from typing import Any, ClassVar, Final
+from typing import Any, ClassVar, Final, NamedTuple
 
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import integer
@@ -24,7 +24,19 @@ from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
 from flocktime.events.waiting import wake_task
 from flocktime.stream.outcomes import Aside, Pane
-from flocktime.web._positions import START, Received, Unverified, follows, is_watermark, moved, requested, watermark_id
+from flocktime.web._positions import (
+    START,
+    Received,
+    Unverified,
+    follows,
+    in_epoch_of,
+    is_watermark,
+    later,
+    moved,
+    requested,
+    watermark_id,
+    without_epoch,
+)
 from flocktime.web.messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
 
 __all__ = ["EventFeed"]
@@ -47,6 +59,12 @@ WARNING_S: Final = 60.0
 _lock: Final = threading.RLock()
 if hasattr(os, "register_at_fork"):  # a forked child must not inherit a locked lock
     os.register_at_fork(before=_lock.acquire, after_in_parent=_lock.release, after_in_child=_lock.release)
+
+
+class _Unsendable(NamedTuple):
+    """Takes the place of the content of an event that cannot be sent."""
+
+    reason: str
 
 
 class EventFeed:
@@ -196,14 +214,16 @@ class EventFeed:
         self._refused, self._reason, self._warned_s = 0, "", monotonic()
         return warning
 
-    def _add(self, entries: list[tuple[Any, bytes, bytes | str]], complete: bytes = b"") -> list[str]:
+    def _add(self, entries: list[tuple[Any, bytes, bytes | _Unsendable]], complete: bytes = b"") -> list[str]:
         """Add events: what was given, its position if it has one, and its content. Returns why events were refused."""
-        refused, horizon = [], b""
+        refused = []
+        horizon = b""  # It is calculated again only when an event exceeds it.
         for given, own, lines in entries:
-            if own[4:] > horizon:
+            own_time = without_epoch(own)
+            if own_time > horizon:
                 horizon = self._horizon(complete)
             # `in_order` has compared the timestamp with a clock that may be better than that of this host.
-            if own[4:] > horizon or getattr(given, "ahead", None):
+            if own_time > horizon or getattr(given, "ahead", None):
                 reason = "is too far ahead of this host's clock, the watermark and the events before it"
                 refused.append(f"event {own.decode()} {reason}: check the clock that issued it")
                 self._is_gap_due = True
@@ -224,14 +244,14 @@ class EventFeed:
                     self._is_gap_due = True
                     continue
                 position = self._late[own, hash(lines)] = moved(self._latest, 1)
-            if isinstance(lines, str):
-                refused.append(f"{name} cannot be published: {lines}")
+            if isinstance(lines, _Unsendable):
+                refused.append(f"{name} cannot be published: {lines.reason}")
                 self._append(gap(self._latest, position))
             else:
                 self._append(message(position, lines))
         return refused
 
-    def _contains(self, own: bytes, lines: bytes | str) -> bool:
+    def _contains(self, own: bytes, lines: bytes | _Unsendable) -> bool:
         """Whether the log contains an event with this timestamp and content."""
         if (own, hash(lines)) in self._late:
             return True
@@ -252,7 +272,8 @@ class EventFeed:
 
     def _horizon(self, complete: bytes = b"") -> bytes:
         """The last plausible time, without an epoch. If the clock of this host is behind, the latest events tell more."""
-        return moved(max(_now()[4:], self._latest[4:], complete[4:]), MAX_LEAD_US << 60)[4:]
+        newest = max(without_epoch(each) for each in (_now(), self._latest, complete))
+        return without_epoch(later(newest, MAX_LEAD_US))
 
     def _limit_memory(self) -> None:
         count = 0
@@ -320,8 +341,8 @@ class EventFeed:
 
     def _reachable(self) -> bytes:
         """The last position that a replica may have issued already. One beyond it comes from a clock that was set back."""
-        now = b"" if self._has_watermark else self._latest[:4] + _now()[4:]
-        return moved(max(now, self._latest), MAX_LAG_US << 60)
+        now = b"" if self._has_watermark else in_epoch_of(self._latest, _now())
+        return later(max(now, self._latest), MAX_LAG_US)
 
     def _silence(self, after: bytes) -> tuple[bytes, bytes]:
         if after > self._latest or not self._latest:  # a watermark would send the reader back
@@ -389,12 +410,12 @@ def _is_stopping() -> bool:
     return getattr(server, "should_exit", None) is True
 
 
-def _content(event: Any) -> bytes | str:
+def _content(event: Any) -> bytes | _Unsendable:
     """An event as it is sent, or why it cannot be."""
     try:
         return content(event)
     except Exception as error:  # also of methods of the event
-        return error_line(error)
+        return _Unsendable(error_line(error))
 
 
 def _position(timestamp: Timestamp) -> bytes:
