@@ -289,7 +289,7 @@ def test_header_names_in_any_case() -> None:
 
 
 def test_a_response_ends(monkeypatch: pytest.MonkeyPatch) -> None:
-    """A worker that waits for its responses can restart, although the reader never leaves."""
+    """A worker that waits for its responses can restart, although a reader that resumes never leaves."""
     monkeypatch.setattr(module, "RESPONSE_S", 0.05)
     with served(LivePage(feed=Endless())) as server:
-        assert httpx.get(f"{server.url}/events", **CLIENT).text.endswith(": reconnect\n\n")
+        assert httpx.get(f"{server.url}/events?resume=1", **CLIENT).text.endswith(": reconnect\n\n")

@@ -23,6 +23,7 @@ __all__ = [
     "later",
     "moved",
     "requested",
+    "resumes",
     "watermark_id",
     "without_epoch",
 ]
@@ -47,14 +48,22 @@ class Received(Unverified):
 def requested(query: Mapping[str, str], headers: Mapping[str, str]) -> bytes:
     """Where a reader continues. An ``EventSource`` that reconnects repeats its first query, and adds the header."""
     chosen = query.get("after")
-    last_id = next((value for name, value in headers.items() if name.lower() == "last-event-id"), None)
-    after = last_id or chosen
+    after = _last_event_id(headers) or chosen
     if not after:
         return b""
     position = Timestamp.from_hex(after).to_hex().encode()
     if after != chosen or query.get("resume") == "1" or is_watermark(position):
         return Received(position)
     return position
+
+
+def resumes(query: Mapping[str, str], headers: Mapping[str, str]) -> bool:
+    """Whether a reader has shown that it reconnects when a response ends. ``after`` alone may be a saved start position."""
+    return query.get("resume") == "1" or bool(_last_event_id(headers))
+
+
+def _last_event_id(headers: Mapping[str, str]) -> str | None:
+    return next((value for name, value in headers.items() if name.lower() == "last-event-id"), None)
 
 
 def moved(position: bytes, steps: int) -> bytes:

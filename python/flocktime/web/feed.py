@@ -34,6 +34,7 @@ from flocktime.web._positions import (
     later,
     moved,
     requested,
+    resumes,
     watermark_id,
     without_epoch,
 )
@@ -45,7 +46,7 @@ __all__ = ["EventFeed"]
 CHUNK: Final = 1 << 12
 #: After so many seconds without an event, a reader gets the watermark, which also shows that the connection works.
 SILENCE_S: Final = 1.0
-#: A response ends after so many seconds, because a server that restarts a worker waits for all of its responses.
+#: A response that is not endless ends after this many seconds, because a worker that restarts waits for its responses.
 RESPONSE_S: Final = 10.0
 #: A timestamp that is further ahead comes from a wrong clock. Its reader, or all later events, would wait for that time.
 MAX_LEAD_US: Final = 60_000_000
@@ -202,7 +203,11 @@ class EventFeed:
         for name, value in (("query", query), ("headers", headers)):
             if not hasattr(value, "items"):  # the headers of some frameworks are not registered as a Mapping
                 raise TypeError(f"{name} must be a mapping from names to values, not {type(value).__name__}")
-        return _Body(self, requested(query, headers))
+        return _Body(self, requested(query, headers), is_endless=False)
+
+    def _stream_to_any_reader(self, query: Mapping[str, str], headers: Mapping[str, str]) -> AsyncIterator[bytes]:
+        """The body for a ``LivePage``. A reader that does not resume would take its end for the end of the feed."""
+        return _Body(self, requested(query, headers), is_endless=not resumes(query, headers))
 
     def _warning(self, refused: list[str]) -> str:
         """What to log about refused events; empty: nothing, or not yet."""
@@ -359,17 +364,29 @@ class EventFeed:
                 return message(START, WATERMARK)
             if after <= self._latest:
                 return self._silence(after)[0]
-            # A replica would have caught up by now, so this is another log, whose events the reader has not received.
-            if has_waited and isinstance(after, Received) and not follows(after, self._id_before(len(self._messages))):
-                return gap(after, self._floor or START)
+            if has_waited and (found := self._gap_if_unreached(after)):
+                return found[0]
             return message(after, WATERMARK)
+
+    def _gap_if_unreached(self, after: bytes) -> tuple[bytes, bytes] | None:
+        """A gap and the position after it, if a reader that has waited for ``RESPONSE_S`` is still ahead of this log.
+
+        A replica would have caught up by now, so the reader comes from another log, and has not received these events.
+        """
+        with _lock:
+            is_unreached = isinstance(after, Received) and after > max(self._latest, START)
+            if not is_unreached or follows(after, self._id_before(len(self._messages))):
+                return None
+            start = self._floor or START
+            return gap(after, start), start
 
 
 class _Body(AsyncIterator[bytes]):
     """The body of one response. Unlike a generator, it keeps no reference to a chunk while a slow reader receives it."""
 
-    def __init__(self, feed: EventFeed, after: bytes) -> None:
+    def __init__(self, feed: EventFeed, after: bytes, *, is_endless: bool) -> None:
         self._feed, self._after = feed, after
+        self._is_endless = is_endless
         self._end_s: float | None = None
         self._has_ended = False
 
@@ -386,8 +403,12 @@ class _Body(AsyncIterator[bytes]):
             self._has_ended = True
             return self._feed._closing(self._after, has_waited=False)
         if monotonic() >= self._end_s:
-            self._has_ended = True
-            return self._feed._closing(self._after, has_waited=True) + RECONNECT
+            if not self._is_endless:
+                self._has_ended = True
+                return self._feed._closing(self._after, has_waited=True) + RECONNECT
+            if found := self._feed._gap_if_unreached(self._after):
+                messages, self._after = found
+                return messages
         messages, self._after = await self._feed._next(self._after)
         if self._feed._has_rival:
             _warn_of_rival()
@@ -405,9 +426,13 @@ def _warn_of_rival() -> None:
 
 
 def _is_stopping() -> bool:
-    """Whether uvicorn has received a signal. It then waits until all responses have ended, but does not tell them."""
-    server = getattr(signal.getsignal(signal.SIGTERM), "__self__", None)
-    return getattr(server, "should_exit", None) is True
+    """Whether uvicorn is shutting down. It then waits until all responses have ended, but does not tell them."""
+    server: Any = getattr(signal.getsignal(signal.SIGTERM), "__self__", None)
+    if not hasattr(server, "should_exit"):  # The handler is not uvicorn's.
+        return False
+    # A worker that has reached its limit of requests closes its listeners without setting `should_exit`.
+    listeners = getattr(server, "servers", ())
+    return server.should_exit is True or any(not each.is_serving() for each in listeners)
 
 
 def _content(event: Any) -> bytes | _Unsendable:

@@ -281,8 +281,10 @@ export function events(url, { after, resume = false, fetch = globalThis.fetch, o
   /** The events of one connection. It throws unless the server has asked the client to reconnect. */
   async function* connect() {
     if (after) feed.searchParams.set("after", after);
-    if (after && resume) feed.searchParams.set("resume", "1");
-    const response = await alive(fetch(feed, { ...init, cache: "no-store", signal: connection.signal }), connection);
+    const request = new URL(feed);
+    // Without `after`, there is no position to verify, and the parameter only tells the server that this client reconnects.
+    if ((after && resume) || !feed.searchParams.has("after")) request.searchParams.set("resume", "1");
+    const response = await alive(fetch(request, { ...init, cache: "no-store", signal: connection.signal }), connection);
     yield* received(response, connection, after);
   }
 

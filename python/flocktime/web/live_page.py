@@ -78,7 +78,7 @@ class LivePage:
         if path != "events" or self._feed is None:
             return self._document(path, query)
         try:
-            return self._feed.stream(dict(parse_qsl(query)), headers)
+            return self._feed._stream_to_any_reader(dict(parse_qsl(query)), headers)
         except InvalidTimestamp as error:
             return refuse(HTTPStatus.BAD_REQUEST, str(error))
 
