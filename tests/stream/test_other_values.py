@@ -80,7 +80,7 @@ def test_text_that_shows_numbers_is_compared_as_numbers(window: Any) -> None:
 @pytest.mark.parametrize(
     ("numbers", "faulty"),
     [
-        *((["9.5", "10.2", "8.1"], [cell]) for cell in ("ERR", "E42", "9.5.1")),
+        *((["9.5", "10.2", "8.1"], [cell]) for cell in ("ERR", "E42")),
         *((["9", "10"], [cell]) for cell in ("ERR", "5 bar", "#DIV/0!", "<0.1", "9,5", "--")),
         (["9"], ["ERR"]),
         (["9"], ["ERR", "ERR", " ERR"]),

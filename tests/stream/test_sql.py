@@ -16,6 +16,7 @@ import pytest
 from hypothesis import assume, given, settings
 
 import flocktime.stream as fs
+from tests.stream import test_numbers_or_text as strings
 from tests.stream.reference import FOLDS
 from tests.stream.stored import in_databases
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, outcomes, queries
@@ -224,6 +225,17 @@ def test_databases_refuse_the_text_that_a_run_reads_as_numbers(postgres: str) ->
                 else:
                     with pytest.raises((duckdb.Error, psycopg.Error), match="is text"):
                         execute(statement)
+
+
+def test_postgres_recognises_the_same_codes(postgres: str) -> None:
+    """Its regular expressions are not those of Python or DuckDB."""
+    with psycopg.connect(host=postgres, user="postgres", autocommit=True) as connection:
+        for values in strings.TEXT:
+            ((_, least, most),) = connection.execute(strings.statement(values)).fetchall()
+            assert {least, most} <= set(values)  # The order depends on the collation.
+        for values in strings.NUMBERS:
+            with pytest.raises(psycopg.Error, match="is text"):
+                connection.execute(strings.statement(values))
 
 
 def test_a_window_of_codes_may_have_only_digits(postgres: str) -> None:

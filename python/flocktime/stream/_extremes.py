@@ -17,8 +17,15 @@ from flocktime.stream.columns import number, unlimited
 
 #: Some exports write this instead of a number. It is no reason to compare the numbers of a column as text.
 DASH: Final = "-"
-#: An identifier with a digit, such as "A17" or "10115-2". Beside it, "100" is an identifier too. SQL also reads this pattern.
-CODE: Final = re.compile("[A-Za-z_-]*[0-9][0-9A-Za-z_-]*")
+
+#: One word with a digit, such as "A17", "12b", "v3.2" or "2026/03".
+_WORD: Final = "[A-Za-z_.-]*[0-9][0-9A-Za-z_./+-]*"
+#: A number in the first word, and another number later: "SW1A 1AA" or "3.2.1 beta", but not "9.5 bar" or "9,5".
+_TWO_NUMBERS: Final = "[A-Za-z_.-]*[0-9]+([.][0-9]+[^0-9,]|[.][^0-9]|[^0-9.,])[^0-9]*[0-9].*"
+#: "1012 AB", which would otherwise be a number with a unit.
+_DUTCH_POSTCODE: Final = "[0-9]{4} [A-Z]{2}"
+#: An identifier with digits. Beside it, "100" is an identifier too. SQL also reads this pattern.
+CODE: Final = re.compile(f"({_WORD}|{_TWO_NUMBERS}|{_DUTCH_POSTCODE})")
 
 IsBefore = Callable[[Any, Any], Any]
 
@@ -34,8 +41,10 @@ class Tally(NamedTuple):
     examples: frozenset[str] = frozenset()
     #: Whether one of the others matches ``CODE``.
     has_code: bool = False
-    #: Whether a number has a decimal point, which is unusual for a code.
+    #: Whether a number has a decimal point. Such a number resembles only the codes that contain a point too.
     has_point: bool = False
+    #: One of the codes that contain a point, such as a version. Empty if there is none.
+    dotted_code: str = ""
 
     def plus(self, other: Tally) -> Tally:
         """The tally of two parts of a window."""
@@ -48,13 +57,14 @@ class Tally(NamedTuple):
             examples,
             self.has_code or other.has_code,
             self.has_point or other.has_point,
+            max(self.dotted_code, other.dotted_code),
         )
 
     def is_numeric(self) -> bool:
         """Whether the values are numbers, apart from faulty cells. ``sql.py`` has the same rule."""
         if not self.others:
             return True
-        if not self.numbers or (self.has_code and not self.has_point):
+        if not self.numbers or self.dotted_code or (self.has_code and not self.has_point):
             return False
         # A broken sensor repeats its error marker, which may then fill most of a window.
         return self.numbers >= self.others or len(self.examples) == 1
@@ -102,7 +112,9 @@ def _tally_of_other(value: Any) -> Tally:
     text = value.strip()
     if text == DASH:
         return _NO_EVIDENCE
-    return Tally(others=1, examples=frozenset([text]), has_code=CODE.fullmatch(text) is not None)
+    is_code = CODE.fullmatch(text) is not None
+    dotted_code = text if is_code and "." in text else ""
+    return Tally(others=1, examples=frozenset([text]), has_code=is_code, dotted_code=dotted_code)
 
 
 def _is_comparable(value: Any, state: Any, is_before: IsBefore) -> bool:
@@ -181,12 +193,15 @@ def to_data(state: Any) -> Any:
     if not isinstance(state, Readings):
         return state
     tally = state.tally
+    examples = set(tally.examples)
+    if tally.dotted_code:  # The format has no field for it, so `from_data` finds it among the examples.
+        examples.add(tally.dotted_code)
     return [
         state.value,
         state.number,
         tally.numbers,
         tally.others,
-        sorted(tally.examples),
+        sorted(examples),
         tally.has_code,
         tally.has_point,
     ]
@@ -197,7 +212,10 @@ def from_data(data: Any) -> Any:
     if not isinstance(data, list):
         return data
     value, first_number, numbers, others, examples, has_code, has_point = data
-    return Readings(value, first_number, Tally(numbers, others, frozenset(examples), has_code, has_point))
+    tally = Tally(numbers, others, has_code=has_code, has_point=has_point)
+    for example in examples:
+        tally = tally.plus(_tally_of_other(example)._replace(others=0))  # It is already counted.
+    return Readings(value, first_number, tally)
 
 
 def _number(state: Any) -> Any:

@@ -35,12 +35,14 @@ _NUMBERS: Final = f"SUM(COUNT(CASE WHEN {_IS_NUMBER} THEN 1 END)) OVER ()"
 _OTHER: Final = f"CASE WHEN {_IS_OTHER} THEN TRIM({_TEXT}) END"
 _OTHERS: Final = f"SUM(COUNT({_OTHER})) OVER ()"
 _HAS_ONE_EXAMPLE: Final = f"MIN(MIN({_OTHER})) OVER () = MAX(MAX({_OTHER})) OVER ()"
-_HAS_CODE: Final = f"BOOL_OR(BOOL_OR({_OTHER} ~ '^{CODE.pattern}$')) OVER ()"
+_IS_CODE: Final = f"{_OTHER} ~ '^{CODE.pattern}$'"
+_HAS_CODE: Final = f"BOOL_OR(BOOL_OR({_IS_CODE})) OVER ()"
+_HAS_DOTTED_CODE: Final = f"BOOL_OR(BOOL_OR({_IS_CODE} AND STRPOS({_TEXT}, '.') > 0)) OVER ()"
 _HAS_POINT: Final = f"BOOL_OR(BOOL_OR({_IS_NUMBER} AND STRPOS({_TEXT}, '.') > 0)) OVER ()"
 #: Whether the column is text that shows numbers, apart from faulty cells, as in ``Tally.is_numeric``.
 _IS_NUMERIC_TEXT: Final = (
     f"CASE WHEN {_OTHERS} = 0 THEN BOOL_OR(BOOL_OR({_IS_VALUE})) OVER () "
-    f"WHEN {_NUMBERS} = 0 OR ({_HAS_CODE} AND NOT {_HAS_POINT}) THEN FALSE "
+    f"WHEN {_NUMBERS} = 0 OR {_HAS_DOTTED_CODE} OR ({_HAS_CODE} AND NOT {_HAS_POINT}) THEN FALSE "
     f"ELSE {_NUMBERS} >= {_OTHERS} OR {_HAS_ONE_EXAMPLE} END"
 )
 #: A run compares such a column as numbers, but a database would put "10" before "9". The error says that "... is text".
