@@ -388,12 +388,12 @@ def test_a_backlog_before_the_message_does_not_count() -> None:
 
 @pytest.mark.parametrize("max_wait", [0, 2])
 def test_a_false_dependency_on_a_busy_log_ends(max_wait: int) -> None:
-    """It is released after 120 times ``max_wait``, and the timers do not pile up meanwhile."""
+    """It is released after twice ``max_wait``, and the timers do not pile up meanwhile."""
     buffer = CausalBuffer(max_wait=max_wait)
     buffer.push("false", "b", 1, after=past(a=2**60), now=0)
-    for now in range(120 * max_wait + 1):
+    for now in range(2 * max_wait + 1):
         buffer.push("busy", "a", now + 1, now=now)
-        assert ("false" in handle_all(buffer, now)) == (now == 120 * max_wait)
+        assert ("false" in handle_all(buffer, now)) == (now == 2 * max_wait)
         assert len(buffer._waits.timers) <= 1
 
 

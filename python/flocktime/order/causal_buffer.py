@@ -11,13 +11,13 @@ from collections import OrderedDict, deque
 from collections.abc import Iterable
 from datetime import timedelta
 from heapq import heappop
-from math import inf
 from typing import Any, Final, Literal
 
 from flocktime._common.arguments import integer, seconds
 from flocktime._common.errors import short_repr
 from flocktime._common.stats import _Snapshot
 from flocktime._common.steady import monotonic
+from flocktime.order._backlog import MAX_WAITS, on_schedule_until, warn_of_extended_wait
 from flocktime.order._redelivery import check_late, end_replay, was_handled
 from flocktime.order.delivery import NOTHING, Delivery, Log
 from flocktime.order.held import Held, Waits
@@ -40,8 +40,6 @@ MAX_MISSED: Final = 10_000
 MAX_FOLLOWING: Final = 100_000
 #: So many messages that have waited are examined in a call, unless ``pop`` has nothing to return. So no call takes long.
 MOST_EXAMINED: Final = 100
-#: A message waits at most so many times ``max_wait`` for a log that keeps advancing, because its dependency may be false.
-MAX_WAITS: Final = 120
 
 
 class CausalBufferFull(Exception):
@@ -98,9 +96,9 @@ class CausalBuffer:
     Args:
         logs: The logs that you push to this buffer. Dependencies on other logs are ignored. ``None`` means all logs.
         applied: The positions that were applied before a restart.
-        max_wait: How long a message waits for a dependency whose log is idle, in seconds or as a ``timedelta``. While that
-            log keeps advancing, as in a backlog, the message waits up to 120 times as long. It also keeps waiting while one
-            of its dependencies is being handled.
+        max_wait: How long a message waits for a dependency whose log is idle, in seconds or as a ``timedelta``. In a backlog,
+            the message waits up to 120 times as long, provided that the log advances fast enough to reach the dependency by
+            then. It also keeps waiting while one of its dependencies is being handled.
         max_items: The maximum number of held messages. One log can use at most half of this.
         max_bytes: The maximum total size of held messages. One log can use at most half of this. A larger message is
             counted as exactly half.
@@ -232,8 +230,8 @@ class CausalBuffer:
         """Remove and return the next message whose dependencies are applied, or return ``None`` if there is none.
 
         A message is delivered without its dependencies once it has been held for ``max_wait``, and their logs have been idle
-        for as long. ``Delivery.missing`` then lists them. Dependencies that are themselves held in the buffer are delivered
-        first.
+        for as long or advance too slowly. ``Delivery.missing`` then lists them. Dependencies that are themselves held in the
+        buffer are delivered first.
 
         Args:
             now: The current time, as for ``push``.
@@ -384,7 +382,8 @@ class CausalBuffer:
         if unmet:
             time = monotonic() if now is None else now
             self._note_moves(time)
-            held.due, held.deadline = time + self._max_wait, time + MAX_WAITS * self._max_wait
+            held.since, held.due = time, time + self._max_wait
+            held.applied = {name: self._positions.get(log_of(name), 0) for name in unmet}
             self._waits.add(held, *held.unmet[-1])
             self._waits.time(held)
             self._waits.limit_memory()
@@ -474,6 +473,8 @@ class CausalBuffer:
 
     def _note_moves(self, now: float) -> None:
         for origin in self._moved:
+            if now - origin.moved_at > self._max_wait:
+                origin.standstill = origin.moved_at, now
             origin.moved_at = now
         self._moved.clear()
 
@@ -497,7 +498,7 @@ class CausalBuffer:
             blockers = [self._blocker(name, position) for name, position in unmet.items()]
             others = [each for each in blockers if each is not None and _end(each, ends) is not delivery]
             if not others:
-                due = min(self._end_of_backlog(unmet, now), held.deadline)
+                due = self._extend_wait(delivery, held, unmet, now)
                 if due <= now:
                     self._go_without(delivery, held, unmet)
                 elif held.due <= now:  # otherwise its timer is still running
@@ -508,16 +509,36 @@ class CausalBuffer:
                 self._waits.add(held, delivery.log, delivery.position)
             held.blocker = delivery
 
-    def _end_of_backlog(self, unmet: dict[str, int], now: float) -> float:
-        """When all logs that have yet to reach these positions will have been idle for ``max_wait``."""
-        moved_at = -inf
+    def _extend_wait(self, delivery: Delivery, held: Held, unmet: dict[str, int], now: float) -> float:
+        """Until when a message waits for the logs that have yet to reach these positions. ``now`` if it waits no longer."""
+        due, deadline = now, held.since + MAX_WAITS * self._max_wait
         for name, position in unmet.items():
             origin = self._logs.get(log_of(name))
             if origin is None or position <= origin.arrived:
                 continue
-            is_paused = origin.expected != MAX_POSITION  # it has more messages, for which the buffer has no room
-            moved_at = max(moved_at, now if is_paused else origin.moved_at)
-        return moved_at + self._max_wait
+            idle_at = origin.moved_at + self._max_wait
+            if idle_at <= now and self._waits_for_room(origin):
+                end = min(now + self._max_wait, deadline)
+            else:
+                end = min(idle_at, on_schedule_until(held, name, position, origin, self._max_wait), deadline)
+            if end > now and held.due <= now:
+                warn_of_extended_wait(delivery.log, position, origin, self._max_wait)
+            due = max(due, end)
+        return due
+
+    def _waits_for_room(self, origin: Log) -> bool:
+        """Whether a log has more messages than the buffer can take, and does not wait in a cycle, which never makes room."""
+        if origin.expected == MAX_POSITION:
+            return False
+        seen = set()
+        awaited: Log | None = origin
+        while awaited is not None and awaited not in seen:
+            seen.add(awaited)
+            first = awaited.first if awaited.has_lanes else self._first.get(awaited.name)
+            if first is None or first._held is None or first._held.dependency is None:
+                return True
+            awaited = self._logs.get(log_of(first._held.dependency))
+        return awaited is None
 
     def _blocker(self, name: str, position: int) -> Delivery | None:
         """The first message of a log or lane, if this position has arrived and covers it."""

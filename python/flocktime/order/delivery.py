@@ -87,8 +87,10 @@ class Log:
         held_bytes: their size.
         first: the first message that is not applied, if the log has lanes. The others are linked to it.
         moved_at: when one of its messages last arrived or was applied, as far as the buffer has looked at the time.
+        standstill: the beginning and the end of the latest time in which it did not move for longer than ``max_wait``.
+        start: the position before the first message that has arrived.
         replayed: the position of the latest old message after a restart, until the replay reaches the saved position. Else 0.
-        warnings: the kinds of disorder that have been logged.
+        warnings: the kinds of warnings that have been logged.
     """
 
     __slots__ = (
@@ -105,17 +107,20 @@ class Log:
         "moved_at",
         "name",
         "replayed",
+        "standstill",
+        "start",
         "warnings",
     )
 
     def __init__(self, name: str, has_lanes: bool, arrived: int) -> None:
         self.name = name
         self.has_lanes = has_lanes
-        self.arrived = arrived
+        self.arrived = self.start = arrived
         self.expected = MAX_POSITION
         self.held = self.held_bytes = self.replayed = self._count = 0
         self.first: Delivery | None = None
         self.moved_at = -inf
+        self.standstill = (-inf, -inf)
         self.warnings: tuple[str, ...] = ()
         self._last: Delivery | None = None
         #: The ranges of positions that have not arrived, in ascending order: start, stop, start, stop, and so on.
@@ -147,6 +152,8 @@ class Log:
             self._gaps[index:index] = position, position + 1
             return
         if position > self.arrived + 1:
+            if self.is_restarting():
+                self.start = position - 1
             if len(self._gaps) >= 4 * MAX_GAPS:
                 self._known_from = self._gaps[-2 * MAX_GAPS - 1]
                 del self._gaps[: -2 * MAX_GAPS]

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Iterable, Mapping
 from heapq import heapify, heappop, heappush
 from typing import Final
 
@@ -13,6 +13,7 @@ __all__ = ["Held", "Waits"]
 
 #: At least so many messages are added between two searches for entries that are no longer needed.
 SWEEP: Final = 1_000
+_NO_POSITIONS: Final[Mapping[str, int]] = {}
 
 
 class Held:
@@ -25,18 +26,20 @@ class Held:
         dependency: the name of the log or lane that the message waits for now; ``None`` if all are applied.
         size: the size of the message in bytes.
         due: when the message has waited long enough, unless a log that it waits for is still advancing.
-        deadline: when it has waited long enough in any case.
+        since: when the message came.
+        applied: for each unmet dependency, the position up to which its log was applied then.
         blocker: after that, the message that it waits for, if that one is in the buffer.
     """
 
-    __slots__ = ("blocker", "deadline", "delivery", "dependency", "due", "size", "unmet")
+    __slots__ = ("applied", "blocker", "delivery", "dependency", "due", "since", "size", "unmet")
 
     def __init__(self, delivery: Delivery, size: int, unmet: Iterable[tuple[str, int]] = ()) -> None:
         self.delivery: Delivery | None = delivery
         self.unmet = [*unmet]
         self.dependency: str | None = None
         self.size = size
-        self.due = self.deadline = 0.0
+        self.due = self.since = 0.0
+        self.applied: Mapping[str, int] = _NO_POSITIONS
         self.blocker: Delivery | None = None
 
 

@@ -1,0 +1,47 @@
+"""How long an overdue message waits for a log that has yet to reach its dependency.
+
+A busy log looks the same whether the dependency is at the end of a backlog or will never arrive. The buffer can only tell whether
+the log is fast enough to reach the dependency before the deadline. If it is not, further waiting would not keep the order.
+"""
+
+from __future__ import annotations
+
+from typing import Final
+
+from flocktime._common.errors import short_repr
+from flocktime._common.log import logger
+from flocktime.order.delivery import Log
+from flocktime.order.held import Held
+
+#: A message waits at most this many times ``max_wait`` for a log that keeps advancing, because its dependency may be false.
+MAX_WAITS: Final = 120
+#: The pace of a log is judged only after this many times ``max_wait``, because a backlog may start slowly.
+TRIAL_WAITS: Final = 2
+_EXTENDED: Final = "extended wait"
+
+
+def on_schedule_until(held: Held, dependency: str, position: int, origin: Log, max_wait: float) -> float:
+    """When the log will be too slow, unless it advances. A tenth of the distance is enough for a tenth of the longest wait."""
+    start = max(held.applied[dependency], origin.start)
+    covered = (origin.arrived - start) / (position - start)
+    # One outage, such as a handler that waits for its database, says nothing about the pace.
+    stopped_at, resumed_at = origin.standstill
+    outage = max(0.0, resumed_at - max(stopped_at, held.since))
+    return held.since + outage + max(TRIAL_WAITS, covered * MAX_WAITS) * max_wait
+
+
+def warn_of_extended_wait(lane: str, position: int, origin: Log, max_wait: float) -> None:
+    """Log once for each awaited log that a lane is blocked for longer than ``max_wait``."""
+    if _EXTENDED not in origin.warnings:
+        origin.warnings += (_EXTENDED,)
+        logger().warning(
+            "CausalBuffer holds a message of %s for longer than max_wait (%g s), because it needs position %d of %s, "
+            "which is at %d and may have a backlog. The message waits for up to %g s. "
+            "If that position will never arrive, check whether the log was created again.",
+            short_repr(lane),
+            max_wait,
+            position,
+            short_repr(origin.name),
+            origin.arrived,
+            MAX_WAITS * max_wait,
+        )

@@ -1,0 +1,113 @@
+"""``CausalBuffer`` waits through a backlog, but not for a position that its log cannot reach in time."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from contextlib import suppress
+
+import pytest
+
+from flocktime.order import CausalBuffer, CausalBufferFull, Delivery, VersionVector
+
+HOUR = 3600
+
+
+def handle_all(buffer: CausalBuffer, now: float) -> list[Delivery]:
+    """Handle what is ready, and return the payments among it."""
+    payments = []
+    while delivery := buffer.pop(now):
+        buffer.done(delivery)
+        if delivery.message == "payment":
+            payments.append(delivery)
+    return payments
+
+
+def payment_after(needed: int, position_at: Callable[[int], int], *, lane: str = "") -> tuple[int, bool]:
+    """When a payment that needs an order is delivered, and whether that order is missing.
+
+    ``position_at`` returns the position of the orders for each second. The consumer calls ``pop`` only after an order.
+    """
+    buffer, latest = CausalBuffer(max_wait=30), 0
+    buffer.push("payment", "payments", 1, after=VersionVector({f"orders{lane}": needed}), now=0)
+    for now in range(1, 2 * HOUR):
+        if (position := min(position_at(now), needed)) > latest:
+            latest = position
+            buffer.push("order", f"orders{lane}", position, now=now)
+            if payments := handle_all(buffer, now):
+                return now, bool(payments[0].missing)
+    raise AssertionError("the payment was never delivered")
+
+
+@pytest.mark.parametrize("lane", ["", "#7"])
+@pytest.mark.parametrize("start", [0, 900_000])
+@pytest.mark.parametrize(("step", "every"), [(1, 1), (1, 10), (1, 29), (20, 1)])
+def test_a_position_out_of_reach_is_given_up(step: int, every: int, start: int, lane: str) -> None:
+    """The wait ends within three times ``max_wait``. The position at which the consumer starts to read is no progress."""
+    waited, is_missing = payment_after(1_000_000, lambda now: start + now // every * step, lane=lane)
+    assert is_missing
+    assert 30 <= waited < 90 + every
+
+
+def test_rare_messages_are_no_outage() -> None:
+    """Only the latest standstill is left out of the pace, so standstills do not add up to an hour."""
+    assert payment_after(1_000_000, lambda now: now // 40) == (120, True)
+
+
+@pytest.mark.parametrize(
+    "position_at",
+    [
+        pytest.param(lambda now: 300 * now, id="almost an hour"),
+        pytest.param(lambda now: 50_000 * (now // 25), id="batches"),
+        pytest.param(lambda now: max(now, 5_000 * (now - 50)), id="slow start"),
+        pytest.param(lambda now: 10_000 * min(now, 30) + now + 10_000 * max(0, now - 600), id="slow phase"),
+        pytest.param(lambda now: 1_000 * min(now, 2) + 1_000 * max(0, now - 600), id="outage of the consumer"),
+        pytest.param(lambda now: 990_000 + 5 * now, id="far from the beginning"),
+    ],
+)
+def test_a_backlog_keeps_the_order(position_at: Callable[[int], int]) -> None:
+    """The payment follows its order, although the pace is uneven or only just enough."""
+    waited, is_missing = payment_after(1_000_000, position_at)
+    assert waited > 90
+    assert not is_missing
+
+
+def test_no_wait_exceeds_the_deadline() -> None:
+    """A log that starts late, and slows down shortly before the position, gets 120 times ``max_wait`` in total."""
+    early = {**dict.fromkeys(range(40), 0), 40: 1}
+    assert payment_after(1_000_000, lambda now: early.get(now, 995_000 + now)) == (HOUR, True)
+
+
+def test_a_paused_log_may_be_far_behind() -> None:
+    """The time in which the orders wait for a backlog of customers does not count against their pace."""
+    buffer = CausalBuffer(max_wait=30, max_items=4)
+    buffer.push("payment", "payments", 1, after=VersionVector({"orders": 10_000}), now=0)
+    with suppress(CausalBufferFull):
+        for position in (1, 2, 3):
+            buffer.push("order", "orders", position, after=VersionVector({"customers": 60}), now=0)
+    for position in range(1, 61):
+        buffer.push("customer", "customers", position, now=10 * position)
+        assert handle_all(buffer, 10 * position) == []
+    for now, position in enumerate([3, *range(100, 10_000, 100)], 601):
+        buffer.push("order", "orders", position, now=now)
+        assert handle_all(buffer, now) == []
+
+
+def test_a_log_that_is_paused_by_the_false_dependency_is_idle() -> None:
+    """The orders wait for the blocked payment until the buffer is full, so only giving up makes room."""
+    buffer = CausalBuffer(max_wait=30, max_items=4)
+    buffer.push("payment", "payments", 1, after=VersionVector({"orders": 1_000_000}), now=0)
+    with suppress(CausalBufferFull):
+        for position in (1, 2, 3):
+            buffer.push("order", "orders", position, after=VersionVector({"payments": 1}), now=0)
+    assert handle_all(buffer, 0) == []
+    (payment,) = handle_all(buffer, 30)
+    assert payment.missing == {"orders": 1_000_000}
+
+
+def test_the_first_extended_wait_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    """One warning names the blocked lane and the awaited position. A wait within ``max_wait`` logs nothing."""
+    assert payment_after(20, lambda now: now) == (20, False)
+    assert caplog.messages == []
+    assert payment_after(200, lambda now: now) == (200, False)
+    (warning,) = caplog.messages
+    assert "'payments' for longer than max_wait (30 s), because it needs position 200 of 'orders'" in warning
