@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import pytest
+from django.core import checks
 from django.core.management import call_command
 from django.db import IntegrityError, models, transaction
 from django.db.models import Count
@@ -362,3 +363,16 @@ def test_the_warning(choice):
 
     found = [[each.id for each in model.check()] for model in (Alone, Parent, Child, Managed)]
     assert found == [[], *3 * [["flocktime.W001"] if choice is None else []]]
+
+
+@pytest.mark.usefixtures("apps")
+def test_a_model_without_options_passes_a_strict_check():
+    """``check --fail-level WARNING`` accepts relations and custom managers, which need no option to be correct."""
+
+    class Parent(Clocked):
+        custom = ReplicatedQuerySet.as_manager()
+
+    class Child(Clocked):
+        parent = models.ForeignKey(Parent, models.CASCADE)
+
+    assert [each.level for model in (Parent, Child) for each in model.check()] == [checks.INFO, checks.INFO]

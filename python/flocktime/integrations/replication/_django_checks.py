@@ -21,17 +21,18 @@ _MAX_NAME_BYTES: Final = 63
 
 
 def check_model(model: Any, queryset_class: Any) -> list[Any]:
-    """Errors for definitions that would make the databases diverge, and a warning if tombstones stay in effect unnoticed."""
+    """Errors for definitions that would make the databases diverge, and a note if tombstones stay in effect unnoticed."""
     faults = [*_model_faults(model), *_manager_faults(model, queryset_class), *_relation_faults(model)]
     messages = [checks.Error(fault, obj=model, id="flocktime.E001") for fault in faults]
     if model.sync_hide_deleted is None and not model._meta.proxy and _shows_tombstones(model):
-        warning = checks.Warning(
+        # The model is correct without the option, so this must not fail `check --fail-level WARNING`.
+        note = checks.Info(
             "Deleted rows of this model remain visible in joins and custom managers, and on_delete does not run.",
             hint="Set sync_hide_deleted = True to treat tombstones as deleted rows, or False to keep this behaviour.",
             obj=model,
             id="flocktime.W001",
         )
-        messages.append(warning)
+        messages.append(note)
     return messages
 
 

@@ -119,7 +119,8 @@ class ReplicatedModel(TrackingModel, HidingModel):
 
     It adds the fields ``deleted``, ``sync_version`` and ``sync_position``, an index, and a model ``<Name>Sync`` for cursors.
     ``delete()`` turns a row into a tombstone. The system check ``flocktime.E001`` reports model definitions that would make the
-    databases diverge. ``flocktime.W001`` warns if a model with relations or a custom manager has not set ``sync_hide_deleted``.
+    databases diverge. The note ``flocktime.W001`` appears if a model with relations or a custom manager has not set
+    ``sync_hide_deleted``.
 
     Attributes:
         sync_clock: Set this class attribute to this process's clock, or to its flock.
