@@ -14,6 +14,11 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime._logs.arrays import as_lines
 
 if TYPE_CHECKING:
+    # PyInstaller cannot see that `_unpacked` imports these three modules by name.
+    import bz2  # noqa: F401
+    import gzip  # noqa: F401
+    import lzma  # noqa: F401
+
     from _typeshed import SupportsRead
 
 BLOCK_BYTES: Final = 1 << 18

@@ -120,6 +120,8 @@ def _survives_asking() -> bool:
 def _other_survives() -> bool:
     import subprocess  # takes long, and most processes have no filter
 
+    if getattr(sys, "frozen", False):  # `sys.executable` is the application, which would start a second time.
+        return False
     command = [sys.executable, "-I", "-S", "-c", _PROBE]
     try:
         # Not the exit code: a handler of the application may have taken it.

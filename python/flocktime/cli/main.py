@@ -20,13 +20,27 @@ from functools import partial
 from importlib import import_module
 from itertools import takewhile
 from pathlib import Path
-from typing import Any, Final
+from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import BACKEND, CompiledBackendRequired, __version__
 from flocktime._common.arguments import similar
 from flocktime._common.former_names import OPTIONS
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import reader_has_gone
+
+if TYPE_CHECKING:  # PyInstaller cannot see that `_module_of` imports these modules by name.
+    import flocktime.cli.bench.command
+    import flocktime.cli.demo.command
+    import flocktime.cli.deskew.command
+    import flocktime.cli.inspect.command
+    import flocktime.cli.key
+    import flocktime.cli.merge.command
+    import flocktime.cli.move
+    import flocktime.cli.node.command
+    import flocktime.cli.replay.command
+    import flocktime.cli.sim.command
+    import flocktime.cli.status
+    import flocktime.cli.tail.command  # noqa: F401
 
 COMMANDS: Final = {
     "demo": "run demo services with wrong clocks and check the order of their events",

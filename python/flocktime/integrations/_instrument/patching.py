@@ -14,9 +14,21 @@ from importlib import import_module
 from importlib.machinery import ModuleSpec
 from pkgutil import resolve_name
 from types import ModuleType
-from typing import Any, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, Final, NamedTuple
 
 from flocktime._common.log import logger
+
+if TYPE_CHECKING:  # PyInstaller cannot see that `_apply` imports these modules by name.
+    from flocktime.integrations._instrument.libraries import (  # noqa: F401
+        aiohttp,
+        asgi,
+        celery,
+        grpc,
+        http_client,
+        httpx,
+        opentelemetry,
+        wsgi,
+    )
 
 #: For each module, the function in ``libraries/`` that connects it.
 _LIBRARIES: Final = {
