@@ -38,6 +38,17 @@ QUICK = [
 #: The files among them that need more packages, or take long.
 EXCEPT = [
     "compatibility/test_examples.py",
+    "order/test_merge_mutants.py",
+    "replay/test_any_input.py",
+    "replay/test_deskew.py",
+    "replay/test_lines.py",
+    "replay/test_malformed.py",
+    "replay/test_no_harm.py",
+    "replay/test_offsets.py",
+    "replay/test_property.py",
+    "replay/test_sessions.py",
+    "replay/test_trace_formats.py",
+    "simulation/test_catalogue.py",
     "simulation/test_recovery.py",
     "stream/test_flights_example.py",
     "stream/test_forms.py",
@@ -52,6 +63,15 @@ EXCEPT = [
     "unit/test_flock_splits.py",
 ]
 
+#: Single tests that take long, in files whose other tests are quick.
+SLOW = [
+    "integrations/test_headers.py::test_random_values",
+    "integrations/test_logging.py::test_it_writes_what_a_file_handler_writes",
+    "logs/test_backends.py::test_a_shortcut_agrees_with_the_rules",
+    "logs/test_merge.py::test_records_are_in_order_and_whole",
+    "stream/test_days.py::test_a_day_has_the_records_of_its_date",
+]
+
 
 def has_quick_tests(path: Path) -> bool:
     """Whether a file or folder is collected for the quick tests."""
@@ -61,5 +81,7 @@ def has_quick_tests(path: Path) -> bool:
 
 def is_quick(test: pytest.Item) -> bool:
     """Tests that start processes are slow, but those that guard the promises to earlier versions always run."""
+    if f"{test.path.relative_to(TESTS).as_posix()}::{test.name.partition('[')[0]}" in SLOW:
+        return False
     is_guard = test.path.is_relative_to(TESTS / "compatibility")
     return has_quick_tests(test.path) and (is_guard or test.get_closest_marker("processes") is None)

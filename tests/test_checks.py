@@ -51,6 +51,9 @@ def test_an_unexpected_skip_fails_in_ci(tmp_path: Path, capsys: pytest.CaptureFi
 def test_the_lists_of_quick_tests_name_existing_files() -> None:
     """A renamed folder would otherwise drop out of ``./check`` silently."""
     assert [name for name in (*quick.QUICK, *quick.EXCEPT) if not (quick.TESTS / name).exists()] == []
+    for entry in quick.SLOW:
+        file, name = entry.split("::")
+        assert f"def {name}(" in (quick.TESTS / file).read_text(encoding="utf-8")
 
 
 def test_a_release_needs_the_tag_of_its_version() -> None:

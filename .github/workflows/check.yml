@@ -12,7 +12,7 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 90
     container:
-      image: rust:1-bookworm # Debian, whose packages .ci/run installs
+      image: rust:1.95-bookworm # the Rust version that ./check lints with, on the Debian whose packages .ci/run installs
       options: --privileged --init # tests mount file systems, create network namespaces and leave orphans to be reaped
     steps:
       - uses: actions/checkout@v6
