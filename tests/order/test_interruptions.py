@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from functools import partial
 from random import Random
 from threading import Timer
@@ -25,14 +25,21 @@ def interrupt() -> None:
 
 def again(interrupter: Interrupter, function: Callable[..., Any], *arguments: Any, **options: Any) -> Any:
     """Call a function once more if it is interrupted."""
-    sys.settrace(interrupter)
-    try:
-        return function(*arguments, **options)
-    except KeyboardInterrupt:
-        sys.settrace(None)
-        return function(*arguments, **options)
-    finally:
-        sys.settrace(None)
+
+    # If a trace function raises inside an exception handler, Python goes on treating that handler's exception as the current one,
+    # which later tests would see. A generator keeps the current exception to itself.
+    def calls() -> Iterator[Any]:
+        sys.settrace(interrupter)
+        try:
+            result = function(*arguments, **options)
+        except KeyboardInterrupt:
+            sys.settrace(None)
+            result = function(*arguments, **options)
+        finally:
+            sys.settrace(None)
+        yield result
+
+    return next(calls())
 
 
 def in_order_of_two_buffers(interrupter: Interrupter, most: int) -> list[int]:
