@@ -13,7 +13,7 @@ from unittest.mock import Mock
 
 import pytest
 
-from flocktime import _backend, _pyinstaller
+from flocktime import _backend
 from flocktime._pure import kernel_clock
 from flocktime.cli import main
 from flocktime.integrations._instrument import patching
@@ -76,10 +76,7 @@ def test_a_frozen_program_runs(tmp_path: Path) -> None:
     """It can use both backends, a former name, ``instrument()`` and the files of the live page."""
     pytest.importorskip("PyInstaller")
     (tmp_path / "app.py").write_text(PROGRAM)
-    options = [
-        *(f"--exclude-module={name}" for name in UNUSED),
-        *(f"--additional-hooks-dir={folder}" for folder in _pyinstaller.hook_dirs()),
-    ]
+    options = [f"--exclude-module={name}" for name in UNUSED]
     environment = os.environ | {"PYINSTALLER_CONFIG_DIR": str(tmp_path / "cache")}
     command = [sys.executable, "-m", "PyInstaller", "--log-level=ERROR", *options, "app.py"]
     subprocess.run(command, cwd=tmp_path, env=environment, check=True)
