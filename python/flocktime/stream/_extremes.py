@@ -18,14 +18,18 @@ from flocktime.stream.columns import number, unlimited
 #: Some exports write this instead of a number. It is no reason to compare the numbers of a column as text.
 DASH: Final = "-"
 
-#: One word with a digit, such as "A17", "12b", "v3.2" or "2026/03".
-_WORD: Final = "[A-Za-z_.-]*[0-9][0-9A-Za-z_./+-]*"
+#: One word with a digit, such as "A17", "12b" or "12/B".
+_WORD: Final = "[A-Za-z_-]*[0-9][0-9A-Za-z_/-]*"
+#: A version with letters, such as "v3.2", "3.x", "3.2-dev" or "3.2b". Other letters after a number are a unit, as in "12.5kg".
+_VERSION: Final = (
+    "[A-Za-z][A-Za-z_.-]*[0-9][0-9A-Za-z_./+-]*|[0-9]+[.]([0-9]+[.+-])?[A-Za-z]+|[0-9]+[.][0-9]+(a|b|rc| ?alpha| ?beta)"
+)
 #: A number in the first word, and another number later: "SW1A 1AA" or "3.2.1 beta", but not "9.5 bar" or "9,5".
 _TWO_NUMBERS: Final = "[A-Za-z_.-]*[0-9]+([.][0-9]+[^0-9,]|[.][^0-9]|[^0-9.,])[^0-9]*[0-9].*"
 #: "1012 AB", which would otherwise be a number with a unit.
 _DUTCH_POSTCODE: Final = "[0-9]{4} [A-Z]{2}"
 #: An identifier with digits. Beside it, "100" is an identifier too. SQL also reads this pattern.
-CODE: Final = re.compile(f"({_WORD}|{_TWO_NUMBERS}|{_DUTCH_POSTCODE})")
+CODE: Final = re.compile(f"({_WORD}|{_VERSION}|{_TWO_NUMBERS}|{_DUTCH_POSTCODE})")
 
 IsBefore = Callable[[Any, Any], Any]
 
