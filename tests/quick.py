@@ -38,6 +38,7 @@ QUICK = [
 #: The files among them that need more packages, or take long.
 EXCEPT = [
     "compatibility/test_examples.py",
+    "order/test_interruptions.py",
     "order/test_merge_mutants.py",
     "replay/test_any_input.py",
     "replay/test_deskew.py",
@@ -69,7 +70,16 @@ SLOW = [
     "integrations/test_logging.py::test_it_writes_what_a_file_handler_writes",
     "logs/test_backends.py::test_a_shortcut_agrees_with_the_rules",
     "logs/test_merge.py::test_records_are_in_order_and_whole",
+    "parity/test_timestamps.py::test_many_refusals",
+    "property/test_bad_inputs.py::test_calls_of_a_clock",
+    "property/test_bad_inputs.py::test_decoders_and_fields",
+    "property/test_laws.py::test_every_mutant_is_caught",
+    "replay/test_reading.py::test_json_in_pieces",
     "stream/test_days.py::test_a_day_has_the_records_of_its_date",
+    "stream/test_days.py::test_late_records_have_the_same_days_in_databases",
+    "stream/test_saving.py::test_any_query_continues_exactly",
+    "unit/test_flock_callbacks.py::test_a_callback_that_hangs",
+    "unit/test_flock_communication.py::test_key_rotation",
 ]
 
 
