@@ -39,13 +39,21 @@ def payment_after(needed: int, position_at: Callable[[int], int], *, lane: str =
 
 
 @pytest.mark.parametrize("lane", ["", "#7"])
-@pytest.mark.parametrize("start", [0, 900_000])
-@pytest.mark.parametrize(("step", "every"), [(1, 1), (1, 10), (1, 29), (20, 1)])
-def test_a_position_out_of_reach_is_given_up(step: int, every: int, start: int, lane: str) -> None:
+@pytest.mark.parametrize(("every", "start"), [(1, 0), (10, 0), (29, 0), (10, 900_000), (29, 900_000)])
+def test_a_position_out_of_reach_is_given_up(every: int, start: int, lane: str) -> None:
     """The wait ends within three times ``max_wait``. The position at which the consumer starts to read is no progress."""
-    waited, is_missing = payment_after(1_000_000, lambda now: start + now // every * step, lane=lane)
+    waited, is_missing = payment_after(1_000_000, lambda now: start + now // every, lane=lane)
     assert is_missing
     assert 30 <= waited < 90 + every
+
+
+@pytest.mark.parametrize("lane", ["", "#7"])
+@pytest.mark.parametrize(("pace", "start"), [(1, 900_000), (20, 0), (20, 900_000)])
+def test_a_nearer_position_is_given_up_on_schedule(pace: int, start: int, lane: str) -> None:
+    """At first, such a log looks like a backlog that is warming up. The wait ends when an even acceleration would overtake it."""
+    waited, is_missing = payment_after(1_000_000, lambda now: start + now * pace, lane=lane)
+    assert is_missing
+    assert waited == pytest.approx(HOUR**2 * pace / (1_000_000 - start), abs=3)
 
 
 def test_rare_messages_are_no_outage() -> None:
@@ -111,3 +119,28 @@ def test_the_first_extended_wait_is_logged(caplog: pytest.LogCaptureFixture) -> 
     assert payment_after(200, lambda now: now) == (200, False)
     (warning,) = caplog.messages
     assert "'payments' for longer than max_wait (30 s), because it needs position 200 of 'orders'" in warning
+
+
+@pytest.mark.parametrize(
+    ("distance", "position_at"),
+    [
+        (5_000, lambda now: now + 499 * max(0, now - 70)),
+        (100_000, lambda now: 10 * now + 990 * max(0, now - 90)),
+        (10_000, lambda now: now // 5 + 5_000 * (now // 120)),
+        (54_000, lambda now: 500 * (now // 25)),
+    ],
+    ids=["warming up", "warming up at a higher rate", "rare bursts", "batches for 45 minutes"],
+)
+def test_an_uneven_backlog_still_waits(distance: int, position_at: Callable[[int], int]) -> None:
+    """The pace of the first minute does not show when a backlog ends."""
+    buffer = CausalBuffer(max_wait=30)
+    buffer.push("effect", "b", 1, after=VersionVector({"a": distance}), now=0)
+    delivered = []
+    for now in range(1, 3_600):
+        if position_at(now) > position_at(now - 1):
+            buffer.push("cause", "a", position_at(now), now=now)
+        while delivery := buffer.pop(now=now):
+            if delivery.message == "effect":
+                delivered.append((position_at(now) >= distance, bool(delivery.missing)))
+            buffer.done(delivery)
+    assert delivered == [(True, False)]

@@ -6,6 +6,7 @@ the log is fast enough to reach the dependency before the deadline. If it is not
 
 from __future__ import annotations
 
+from math import sqrt
 from typing import Final
 
 from flocktime._common.errors import short_repr
@@ -21,13 +22,17 @@ _EXTENDED: Final = "extended wait"
 
 
 def on_schedule_until(held: Held, dependency: str, position: int, origin: Log, max_wait: float) -> float:
-    """When the log will be too slow, unless it advances. A tenth of the distance is enough for a tenth of the longest wait."""
+    """When the log will be too slow, unless it advances.
+
+    Consumers warm up and brokers deliver in bursts, so the schedule starts slowly and accelerates evenly: a hundredth of the
+    distance is enough for a tenth of the longest wait.
+    """
     start = max(held.applied[dependency], origin.start)
-    covered = (origin.arrived - start) / (position - start)
+    covered = max(0, origin.arrived - start) / (position - start)
     # One outage, such as a handler that waits for its database, says nothing about the pace.
     stopped_at, resumed_at = origin.standstill
     outage = max(0.0, resumed_at - max(stopped_at, held.since))
-    return held.since + outage + max(TRIAL_WAITS, covered * MAX_WAITS) * max_wait
+    return held.since + outage + max(TRIAL_WAITS, sqrt(covered) * MAX_WAITS) * max_wait
 
 
 def warn_of_extended_wait(lane: str, position: int, origin: Log, max_wait: float) -> None:
