@@ -10,7 +10,7 @@ from socket import create_server
 
 import pytest
 
-from flocktime.integrations import headers, refusals
+from flocktime.integrations import refusals
 from flocktime.integrations._instrument import own_hosts
 from flocktime.integrations.logging import _stamping
 from tests.support import environment
@@ -18,7 +18,7 @@ from tests.support import environment
 
 @pytest.fixture(autouse=True)
 def _fresh_settings(monkeypatch):
-    monkeypatch.setattr(headers, "_refusals", refusals.RefusalLog())
+    monkeypatch.setattr("flocktime.integrations._shared.receiving._refusals", refusals.RefusalLog())
     monkeypatch.setattr(refusals, "_reported_s", {})
     monkeypatch.setattr(_stamping, "_has_prefix", False)
     monkeypatch.setattr(own_hosts, "_patterns", frozenset())

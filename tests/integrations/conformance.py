@@ -9,6 +9,7 @@ import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime.integrations import headers
+from flocktime.integrations._shared import receiving
 from flocktime.integrations.headers import HEADER
 from flocktime.integrations.refusals import RefusalLog
 from flocktime.testing import SkewedSource
@@ -79,4 +80,4 @@ def check_hostile_headers(
 
 def _forget_warnings() -> None:
     """A second warning of the same kind would come only after a minute."""
-    headers._refusals = RefusalLog()
+    receiving._refusals = RefusalLog()

@@ -9,7 +9,6 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from werkzeug.serving import make_server
 
-from flocktime.integrations import headers
 from flocktime.integrations.refusals import RefusalLog
 from tests.servers import PATIENCE_S, served
 
@@ -20,7 +19,7 @@ if TYPE_CHECKING:
 @pytest.fixture(autouse=True)
 def _no_earlier_warnings(monkeypatch: pytest.MonkeyPatch) -> None:
     """Refusals of earlier tests do not use up the warnings of this one."""
-    monkeypatch.setattr(headers, "_refusals", RefusalLog())
+    monkeypatch.setattr("flocktime.integrations._shared.receiving._refusals", RefusalLog())
 
 
 @pytest.fixture

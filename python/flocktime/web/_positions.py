@@ -15,7 +15,7 @@ from flocktime._backend import Timestamp
 
 __all__ = [
     "START",
-    "Received",
+    "SentByServer",
     "Unverified",
     "follows",
     "in_epoch_of",
@@ -41,7 +41,7 @@ class Unverified(bytes):
     """A position that may belong to another log. Its reader gets a gap if this log passes it without containing it."""
 
 
-class Received(Unverified):
+class SentByServer(Unverified):
     """A position that a server has sent to the reader, as opposed to a time that the application has chosen."""
 
 
@@ -53,7 +53,7 @@ def requested(query: Mapping[str, str], headers: Mapping[str, str]) -> bytes:
         return b""
     position = Timestamp.from_hex(after).to_hex().encode()
     if after != chosen or query.get("resume") == "1" or is_watermark(position):
-        return Received(position)
+        return SentByServer(position)
     return position
 
 

@@ -26,7 +26,7 @@ from flocktime.events.waiting import wake_task
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.web._positions import (
     START,
-    Received,
+    SentByServer,
     Unverified,
     follows,
     in_epoch_of,
@@ -374,7 +374,7 @@ class EventFeed:
         A replica would have caught up by now, so the reader comes from another log, and has not received these events.
         """
         with _lock:
-            is_unreached = isinstance(after, Received) and after > max(self._latest, START)
+            is_unreached = isinstance(after, SentByServer) and after > max(self._latest, START)
             if not is_unreached or follows(after, self._id_before(len(self._messages))):
                 return None
             start = self._floor or START

@@ -15,7 +15,8 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime import ClockError
 from flocktime.integrations._shared import process
 from flocktime.integrations._shared.carriers import HEADER, clock_and_flock, read_headers
-from flocktime.integrations.headers import _receive_plain, extract, inject
+from flocktime.integrations._shared.receiving import receive_plain
+from flocktime.integrations.headers import extract, inject
 
 if TYPE_CHECKING:
     from flocktime import Clock, Flock
@@ -111,7 +112,7 @@ def _merge_uncounted(value: object) -> None:
     sent, _ = read_headers({HEADER: value})
     for clock in _clocks():
         with suppress(ClockError):
-            _receive_plain(clock, sent, None, takes_epochs=clock is explicit_clock())
+            receive_plain(clock, sent, None, takes_epochs=clock is explicit_clock())
 
 
 def _clocks() -> list[Clock]:

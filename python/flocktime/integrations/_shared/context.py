@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Final
 
 if TYPE_CHECKING:
     from flocktime import Timestamp
-    from flocktime.integrations.headers import Received
+    from flocktime.integrations._shared.receiving import Received
 
 #: The latest message that ``instrument`` has merged. An explicit integration that sees it too does not count it again.
 counted: Final[ContextVar[Received | None]] = ContextVar("flocktime.counted", default=None)

@@ -11,7 +11,7 @@ from flocktime.integrations._shared.standstill import warn_if_ahead
 
 if TYPE_CHECKING:
     from flocktime import Clock, Flock, Timestamp
-    from flocktime.integrations.headers import Received
+    from flocktime.integrations._shared.receiving import Received
 
 
 def issue(clock: Clock, flock: Flock | None, to: str | None, reply_to: Received | None) -> tuple[Timestamp, str | None]:

@@ -9,8 +9,8 @@ from flocktime import LeaseExpired, NotReady
 from flocktime._common.errors import clean
 from flocktime._common.log import logger
 from flocktime.integrations._shared.callers import public_caller
-from flocktime.integrations._shared.carriers import clock_and_flock
-from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, _extract, extract
+from flocktime.integrations._shared.carriers import FLOCK_HEADER, HEADER, clock_and_flock
+from flocktime.integrations._shared.receiving import Received, receive
 from flocktime.integrations.refusals import is_new
 
 if TYPE_CHECKING:
@@ -68,7 +68,8 @@ def accept_request(
     try:
         if forwarded is not None:
             return extract_private(clock, headers, sender, forwarded)
-        return extract(clock, headers, sender=sender)
+        own_clock, flock = clock_and_flock(clock)
+        return receive(own_clock, flock, headers, sender, takes_epochs=True)
     except (LeaseExpired, NotReady) as error:
         report_unavailable(error, requests, status)
         return None
@@ -77,7 +78,7 @@ def accept_request(
 def extract_private(clock: Clock | Flock, headers: Any, sender: str | None, forwarded: Iterable[str]) -> Received:
     """``extract`` that takes no epoch, and treats a request from a public address like a request without a header."""
     own_clock, flock = clock_and_flock(clock)
-    return _extract(own_clock, flock, None if public_caller(sender, forwarded) else headers, sender, takes_epochs=False)
+    return receive(own_clock, flock, None if public_caller(sender, forwarded) else headers, sender, takes_epochs=False)
 
 
 def report_unavailable(error: LeaseExpired | NotReady, requests: str = "HTTP requests", status: str = "503") -> None:

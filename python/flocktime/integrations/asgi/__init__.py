@@ -7,12 +7,13 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import LeaseExpired, NotReady
 from flocktime._backend import remove_ordinary
+from flocktime.integrations._shared import receiving
 from flocktime.integrations._shared.callers import forwarded_in_pairs
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations._shared.sending import issue
 from flocktime.integrations._shared.servers import UNAVAILABLE, check_interface, extract_private, report_unavailable
 from flocktime.integrations.asgi._starlette import cover_error_response
-from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, _extract
+from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received
 
 if TYPE_CHECKING:
     from flocktime import Clock, Flock
@@ -92,7 +93,7 @@ class FlocktimeMiddleware:
             if self._private_only:
                 received = extract_private(flock or clock, own, sender, forwarded_in_pairs(scope["headers"]))
             else:
-                received = _extract(clock, flock, own, sender, True)
+                received = receiving.receive(clock, flock, own, sender, takes_epochs=True)
         except (LeaseExpired, NotReady) as error:
             report_unavailable(error)
             await _refuse(scope, send)
