@@ -11,7 +11,7 @@ from socket import create_server
 import pytest
 
 from flocktime.integrations import refusals
-from flocktime.integrations._instrument import own_hosts
+from flocktime.integrations._shared import own_hosts
 from flocktime.integrations.logging import _stamping
 from tests.support import environment
 

@@ -16,7 +16,7 @@ from flask import Flask
 
 from flocktime import Clock, instrument, instrumented
 from flocktime.integrations import _instrument, wsgi
-from flocktime.integrations._instrument.own_hosts import is_own_server
+from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import counters
 from tests.instrument.test_http import CLIENTS
 from tests.support import environment

@@ -11,7 +11,7 @@ from opentelemetry.sdk.trace import TracerProvider
 
 from flocktime import Timestamp, instrument
 from flocktime.integrations import opentelemetry
-from flocktime.integrations._instrument import messages
+from flocktime.integrations._shared import messages
 from flocktime.integrations.opentelemetry import (
     FlocktimePropagator,
     TimestampSpanProcessor,

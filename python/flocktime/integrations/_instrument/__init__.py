@@ -1,7 +1,7 @@
 """``flocktime.instrument``, which connects the libraries of a process to one clock.
 
 ``patching.py`` applies the modules in ``libraries/`` when their library is imported. They only find the headers, and
-``messages.py`` decides what happens to them. ``environment.py`` creates the clock.
+``_shared/messages.py`` decides what happens to them. ``environment.py`` creates the clock.
 """
 
 from __future__ import annotations
@@ -12,7 +12,8 @@ from collections.abc import Iterable
 from typing import Any
 
 from flocktime import Clock
-from flocktime.integrations._instrument import messages, own_hosts, patching
+from flocktime.integrations._instrument import patching
+from flocktime.integrations._shared import messages, own_hosts
 from flocktime.integrations.logging import _stamping
 
 _lock = threading.RLock()
@@ -62,7 +63,7 @@ def instrument(clock: Clock | None = None, *, prefix: bool = False, hosts: Itera
         raise TypeError(f"clock must be a Clock, not {type(clock).__name__}. For a Flock, pass flock.clock")
     with _lock:
         own_hosts.add(hosts)
-        is_first = not messages.description
+        is_first = not messages.is_active
         if clock is None and is_first:
             from flocktime.integrations._instrument.environment import clock_from_environment
 
@@ -95,7 +96,7 @@ def instrumented() -> dict[str, Any]:
     patching.restore()
     return {
         "clock": messages.description or None,
-        "connected": sorted(["logging", *patching.connected]) if messages.description else [],
+        "connected": sorted(["logging", *patching.connected]) if messages.is_active else [],
         "failed": dict(patching.failed),
         "skipped_hosts": sorted(own_hosts.skipped),
     }

@@ -15,8 +15,9 @@ from typing import Any
 
 from flocktime import ClockError, Timestamp
 from flocktime._common.log import logger
+from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.carriers import HEADER
-from flocktime.integrations._shared.celery_tasks import explicit_clock, implicit, stamp
+from flocktime.integrations._shared.celery_tasks import explicit_clock, is_implicit, stamp
 from flocktime.integrations.headers import extract
 
 
@@ -71,16 +72,16 @@ def _add_timestamp(record: dict[str, Any]) -> None:
 
 
 def _merge_timestamp(record: dict[str, Any]) -> None:
-    messages, clock = implicit(), explicit_clock()
+    clock = explicit_clock()
     if HEADER in record:
         value = record.pop(HEADER)
-        if messages is not None:
+        if is_implicit():
             copy_context().run(messages.merge_response, [value], None)  # no other layer sees this message
         if clock is not None:
             extract(clock, {HEADER: value})
     elif isinstance(done := record.get("date_done"), datetime):
         aware = done if done.tzinfo else done.replace(tzinfo=UTC)
-        if messages is not None:
+        if is_implicit():
             with suppress(ClockError):  # the next message reports it
                 messages.clock.now_after(Timestamp.from_datetime(aware, epoch=messages.clock.epoch))
         if clock is not None:

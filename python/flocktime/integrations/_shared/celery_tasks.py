@@ -13,7 +13,7 @@ from functools import cache, wraps
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError
-from flocktime.integrations._shared import process
+from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.carriers import HEADER, clock_and_flock, read_headers
 from flocktime.integrations._shared.receiving import receive_plain
 from flocktime.integrations.headers import extract, inject
@@ -33,11 +33,9 @@ def explicit_clock() -> Clock | None:
     return None if explicit is None else clock_and_flock(explicit)[0]
 
 
-def implicit() -> process.Messages | None:
-    """Return the functions of ``instrument``, unless ``connect`` serves the same clock already."""
-    if process.messages is None or process.messages.clock is explicit_clock():
-        return None
-    return process.messages
+def is_implicit() -> bool:
+    """Whether the program has called ``instrument``, and ``connect`` does not serve the same clock already."""
+    return messages.is_active and messages.clock is not explicit_clock()
 
 
 def stamp(message: dict[str, Any]) -> None:
@@ -46,7 +44,7 @@ def stamp(message: dict[str, Any]) -> None:
         if explicit is not None:
             inject(explicit, message)
     finally:
-        if (messages := implicit()) and (value := messages.outgoing(_values(message))):
+        if is_implicit() and (value := messages.outgoing(_values(message))):
             message[HEADER] = value
 
 
@@ -78,7 +76,7 @@ def wrap_task(task: Any) -> None:
     def signature_without_timestamp(*args: Any, **kwargs: Any) -> Any:
         # A retry copies the headers of its task. A rejected timestamp would win against ours, and be rejected again.
         signature = signature_from_request(*args, **kwargs)
-        if implicit() and _values(headers := signature.options.get("headers")):
+        if is_implicit() and _values(headers := signature.options.get("headers")):
             signature.options["headers"] = {name: value for name, value in headers.items() if name != HEADER}
         return signature
 
@@ -101,7 +99,7 @@ def _on_start(task: Any, **_: Any) -> None:
         _merge_uncounted(received)
         if request.headers and _RECEIVED in request.headers:  # Celery takes each unknown key for a header
             request.headers = {name: value for name, value in request.headers.items() if name != _RECEIVED} or None
-    if messages := implicit():
+    if is_implicit():
         messages.accept(_values(request.headers), str(request.origin or ""))
     if explicit is not None:
         extract(explicit, request.headers, sender=request.origin)
@@ -119,7 +117,7 @@ def _clocks() -> list[Clock]:
     clocks = []
     if (clock := explicit_clock()) is not None:
         clocks.append(clock)
-    if messages := implicit():
+    if is_implicit():
         clocks.append(messages.clock)
     return clocks
 

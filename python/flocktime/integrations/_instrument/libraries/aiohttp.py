@@ -6,11 +6,11 @@ from contextvars import ContextVar
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument import messages
-from flocktime.integrations._instrument.own_hosts import is_own_server
 from flocktime.integrations._instrument.patching import Patch, require
+from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.callers import forwarded_in_pairs
 from flocktime.integrations._shared.carriers import HEADER
+from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import Received
 
 

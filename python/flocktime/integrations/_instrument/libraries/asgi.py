@@ -5,8 +5,8 @@ from __future__ import annotations
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument import messages
 from flocktime.integrations._instrument.patching import Patch
+from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.callers import forwarded_in_pairs
 from flocktime.integrations.asgi import _STARTS, Message, Receive, Scope, Send
 

@@ -5,13 +5,11 @@ from __future__ import annotations
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument import messages
 from flocktime.integrations._instrument.patching import Patch
-from flocktime.integrations._shared import celery_results, celery_tasks, process
+from flocktime.integrations._shared import celery_results, celery_tasks, messages
 
 
 def signals(module: ModuleType) -> list[Patch]:
-    process.messages = messages
     module.task_postrun.connect(_on_end)
     celery_tasks.connect_signals(module)
     return []

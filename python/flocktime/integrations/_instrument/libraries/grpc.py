@@ -18,11 +18,11 @@ from urllib.parse import unquote
 from weakref import ref
 
 from flocktime import Timestamp
-from flocktime.integrations._instrument import messages
-from flocktime.integrations._instrument.own_hosts import is_own_server
 from flocktime.integrations._instrument.patching import Patch, require
+from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.callers import forwarded_in_pairs, text_of
 from flocktime.integrations._shared.grpc_calls import Intercepted, address_of_peer, answering
+from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import Received
 
 #: On an asyncio server, the function that timestamps the response of the current call.

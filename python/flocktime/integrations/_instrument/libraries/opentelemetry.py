@@ -7,11 +7,8 @@ from __future__ import annotations
 
 from types import ModuleType
 
-from flocktime.integrations._instrument import messages
 from flocktime.integrations._instrument.patching import Patch
-from flocktime.integrations._shared import process
 
 
 def patches(_: ModuleType) -> list[Patch]:
-    process.messages = messages
     return []

@@ -6,8 +6,8 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument import messages
 from flocktime.integrations._instrument.patching import Patch
+from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.callers import forwarded_in_environ
 
 

@@ -1,4 +1,4 @@
-"""The clock of the process, and what happens to each message.
+"""The clock of ``instrument``, and what happens to each message.
 
 The application has not asked for these timestamps. So if the clock fails, the message goes on without one, and the error is
 logged.
@@ -14,10 +14,10 @@ from typing import Any, Final
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
 from flocktime._common.errors import clean
 from flocktime._common.log import logger
-from flocktime.integrations._instrument.own_hosts import is_own_caller
 from flocktime.integrations._shared.callers import text_of
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted
+from flocktime.integrations._shared.own_hosts import is_own_caller
 from flocktime.integrations._shared.receiving import Received, receive
 from flocktime.integrations._shared.sending import issue
 from flocktime.integrations.refusals import is_new
@@ -25,6 +25,8 @@ from flocktime.integrations.refusals import is_new
 #: The name of the header as ``str`` and as ``bytes``.
 NAMES: Final = frozenset({HEADER, HEADER.encode()})
 
+#: Whether the program has called ``instrument``. Until then, there is no clock.
+is_active = False
 clock: Clock
 #: Which clock that is, in words. It is empty until there is a clock.
 description = ""
@@ -33,8 +35,9 @@ _is_announced = False
 
 def use(new_clock: Clock, new_description: str) -> None:
     """Replace the clock of the process."""
-    global clock, description, _is_announced
+    global clock, description, is_active, _is_announced
     clock, description, _is_announced = new_clock, new_description, False
+    is_active = True
 
 
 def announce(*, is_last_chance: bool = False) -> None:
