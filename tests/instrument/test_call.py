@@ -16,6 +16,7 @@ from flask import Flask
 
 from flocktime import Clock, instrument, instrumented
 from flocktime.integrations import _instrument, wsgi
+from flocktime.integrations._instrument import patching
 from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import counters
 from tests.instrument.test_http import CLIENTS
@@ -49,6 +50,11 @@ def test_nothing_happens_without_the_call() -> None:
         assert type(httpx.__loader__) is type(httpx.__spec__.loader) is type(http.client.__loader__)
     """
     assert run(program, FLOCKTIME_PEERS="not:valid") == ""
+
+
+def test_each_library_has_its_function() -> None:
+    """A typo in the table would tell users that their version of the library cannot be patched."""
+    assert all(callable(patching._function_for(name)) for name in patching._LIBRARIES)
 
 
 def test_a_library_that_cannot_be_patched_is_left_alone(tmp_path) -> None:

@@ -105,9 +105,13 @@ def _is_original(function: Any, name: str) -> bool:
     return bool(getattr(function, "__globals__", {}).get("__name__", "").partition(".")[0] == name.partition(".")[0])
 
 
+def _function_for(name: str) -> Any:
+    return resolve_name(f"{__package__}.libraries.{_LIBRARIES[name]}")
+
+
 def _apply(name: str, module: ModuleType, *, only_originals: bool) -> None:
     try:
-        patches = resolve_name(f"{__package__}.libraries.{_LIBRARIES[name]}")(module)
+        patches = _function_for(name)(module)
         methods = [wraps(getattr(patch.owner, patch.name))(patch.replacement) for patch in patches]
         for patch, method in zip(patches, methods, strict=True):
             if not _is_original(method.__wrapped__, name):
