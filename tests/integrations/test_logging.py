@@ -18,7 +18,6 @@ from typing import Any
 import pytest
 
 import flocktime.integrations.logging
-import flocktime.integrations.refusals
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.integrations.logging import EventBufferHandler, TimestampHandler, hand_on
 from flocktime.integrations.logging._records import stamp
@@ -128,7 +127,7 @@ def test_a_line_without_timestamp_is_written(
     kind: str, logger: logging.Logger, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """While the clock fails, no line is lost. Each has a placeholder that sorts first, and one line reports the error."""
-    monkeypatch.setattr(flocktime.integrations.refusals, "_reported_s", {})
+    monkeypatch.setattr("flocktime._common.log._reported_s", {})
     kept, failing = Kept(), [True]
 
     def read() -> Any:

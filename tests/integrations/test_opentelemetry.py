@@ -24,7 +24,6 @@ from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapProp
 from werkzeug.datastructures import Headers
 
 import flocktime
-import flocktime.integrations.refusals
 from flocktime import Clock, Flock, Timestamp
 from flocktime.integrations.headers import HEADER, counters
 from flocktime.integrations.httpx import event_hooks
@@ -159,7 +158,7 @@ def test_a_clock_that_fails(
     propagator: Callable[[Clock], None], caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Traces continue without timestamps, and one line in the log says why."""
-    monkeypatch.setattr(flocktime.integrations.refusals, "_reported_s", {})
+    monkeypatch.setattr("flocktime._common.log._reported_s", {})
     clock = Clock(source=lambda: None)  # type: ignore[arg-type,return-value]
     propagator(clock)
     tracer, exporter, _ = traced(clock)

@@ -22,7 +22,6 @@ import structlog
 from pythonjsonlogger.json import JsonFormatter
 from uvicorn.logging import DefaultFormatter
 
-import flocktime.integrations.refusals
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.integrations.logging import (
     EventBufferHandler,
@@ -36,7 +35,7 @@ from tests.integrations.test_logging import Kept
 
 @pytest.fixture(autouse=True)
 def fresh_warnings(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(flocktime.integrations.refusals, "_reported_s", {})
+    monkeypatch.setattr("flocktime._common.log._reported_s", {})
     monkeypatch.setattr("flocktime.integrations.logging._stamping._has_warned_of_json", False)
 
 

@@ -17,7 +17,7 @@ import httpx
 import pytest
 
 from flocktime import Clock, LeaseExpired, NotReady
-from flocktime.integrations import asgi, refusals, wsgi
+from flocktime.integrations import asgi, wsgi
 from flocktime.integrations.headers import HEADER
 from flocktime.integrations.httpx import event_hooks
 from tests.integrations import test_grpc
@@ -48,7 +48,7 @@ def client(address: tuple[str, int]) -> Iterator[httpx.Client]:
 
 @pytest.fixture(autouse=True)
 def _no_earlier_reports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(refusals, "_reported_s", {})
+    monkeypatch.setattr("flocktime._common.log._reported_s", {})
 
 
 @pytest.mark.parametrize("error", [LeaseExpired("its renewal is late"), NotReady("not synchronised")])

@@ -2,9 +2,27 @@
 
 from __future__ import annotations
 
+from flocktime._common.steady import monotonic
+
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
+    from collections.abc import Hashable
     from logging import Logger
+
+#: For each problem, the monotonic time of its latest report.
+_reported_s: dict[Hashable, float] = {}
+
+
+def is_due(problem: Hashable, every_s: float = 3600.0) -> bool:
+    """Return ``True`` for the first report of a problem, and then at most once in ``every_s`` seconds.
+
+    It takes no lock, so it is safe in a signal handler and after a fork. Two threads may therefore report at the same moment.
+    """
+    now_s = monotonic()
+    if problem in _reported_s and now_s - _reported_s[problem] < every_s:
+        return False
+    _reported_s[problem] = now_s
+    return True
 
 
 def logger(name: str = "flocktime") -> Logger:

@@ -13,14 +13,13 @@ from typing import Any, Final
 
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
 from flocktime._common.errors import clean
-from flocktime._common.log import logger
+from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared.callers import text_of
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted
 from flocktime.integrations._shared.own_hosts import is_own_caller
 from flocktime.integrations._shared.receiving import Received, receive
 from flocktime.integrations._shared.sending import issue
-from flocktime.integrations.refusals import is_new
 
 #: The name of the header as ``str`` and as ``bytes``.
 NAMES: Final = frozenset({HEADER, HEADER.encode()})
@@ -152,7 +151,7 @@ def _is_from_explicit_layer(timestamp: Timestamp) -> bool:
 
 
 def _report(error: ClockError) -> None:
-    if is_new(error, "instrument"):
+    if is_due(("instrument", type(error))):
         logger().error(
             "messages carry no timestamps for now, so events may be out of order: %s: %s",
             type(error).__name__,

@@ -10,9 +10,8 @@ from ipaddress import ip_network
 from typing import Final
 
 from flocktime._common.errors import clean
-from flocktime._common.log import logger
+from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared.callers import Network, address_of, public_caller
-from flocktime.integrations.refusals import is_new
 
 _INTERNAL_SUFFIXES: Final = (".internal", ".local", ".localhost", ".svc")
 #: These look internal, but belong to a cloud provider.
@@ -58,7 +57,7 @@ def is_own_server(host: str | None) -> bool:
 def is_own_caller(sender: str | None, forwarded: Iterable[str]) -> bool:
     """Whether the timestamp of a request may be merged. Otherwise this logs a warning, at most once per hour."""
     address = public_caller(sender, forwarded, _networks)
-    if address is not None and is_new(PermissionError(), "public callers"):
+    if address is not None and is_due("public callers"):
         logger().warning(
             "ignored the timestamp of a request from the public address %s, so events may be out of order. If that address is "
             "yours, pass its network in instrument(hosts=[...]). If one of your services forwards its caller's address, add the "

@@ -7,11 +7,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import LeaseExpired, NotReady
 from flocktime._common.errors import clean
-from flocktime._common.log import logger
+from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared.callers import public_caller
 from flocktime.integrations._shared.carriers import FLOCK_HEADER, HEADER, clock_and_flock
 from flocktime.integrations._shared.receiving import Received, receive
-from flocktime.integrations.refusals import is_new
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Mapping
@@ -83,6 +82,6 @@ def extract_private(clock: Clock | Flock, headers: Any, sender: str | None, forw
 
 def report_unavailable(error: LeaseExpired | NotReady, requests: str = "HTTP requests", status: str = "503") -> None:
     """Log once why requests are refused."""
-    if is_new(error, requests):
+    if is_due((requests, type(error))):
         reason = f"{type(error).__name__}: {clean(str(error))}"
         logger().error("%s are answered with status %s for now: %s", requests, status, reason)

@@ -17,6 +17,7 @@ from logging.handlers import MemoryHandler, QueueHandler
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError
+from flocktime._common.log import is_due
 from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
 from flocktime.events.waiting import Deadline, Waker, wait
@@ -28,7 +29,6 @@ from flocktime.integrations.logging._stamping import (
     report,
     report_clock_error,
 )
-from flocktime.integrations.refusals import is_new
 
 if TYPE_CHECKING:
     from types import FrameType
@@ -441,7 +441,7 @@ def _warn_if_late(handler: logging.Handler, record: logging.LogRecord) -> None:
     """Warn if a record without a timestamp has not come straight from its logger. Its effects may have timestamps already."""
     is_from_elsewhere = record.thread not in (None, threading.get_ident()) or record.process not in (None, os.getpid())
     is_late = is_from_elsewhere or time.time() - record.created > _MAX_AGE_S or _is_flushing_earlier_records()
-    if is_late and is_new(RuntimeWarning(), "late records"):
+    if is_late and is_due("late records"):
         report(
             f"{type(handler).__name__} receives log records late, probably from a queue or a MemoryHandler, "
             "so their timestamps are out of order. "

@@ -10,10 +10,10 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError, Timestamp
 from flocktime._common.errors import clean
+from flocktime._common.log import is_due
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations._shared.context import response
 from flocktime.integrations.logging._records import FIELD, TimestampText, keep_timestamp, stamp
-from flocktime.integrations.refusals import is_new
 
 if TYPE_CHECKING:
     from collections.abc import Callable, MutableMapping
@@ -194,7 +194,7 @@ def _now(clock: Clock) -> Timestamp | None:
 
 def report_clock_error(error: ClockError) -> None:
     """Report an error of the clock once, and not for each record."""
-    if is_new(error, "logging"):
+    if is_due(("logging", type(error))):
         report(f"log lines have no timestamp for now: {type(error).__name__}: {clean(str(error))}")
 
 
