@@ -25,6 +25,7 @@ def _fresh_settings(monkeypatch):
     monkeypatch.setattr(own_hosts, "_networks", frozenset())
     own_hosts._is_own.cache_clear()
     own_hosts.skipped.clear()
+    own_hosts._reported.clear()
 
 
 @pytest.fixture(scope="session")

@@ -105,7 +105,7 @@ def test_wrong_arguments_change_nothing(arguments, error, text) -> None:
 
 
 def test_own_hosts(caplog) -> None:
-    """Each other host is logged once and listed, until the user claims it."""
+    """Each other host is listed until the user claims it. Nothing is logged, because a log handler may be the client."""
     caplog.set_level(logging.INFO)
     own = [
         "stock",
@@ -119,7 +119,7 @@ def test_own_hosts(caplog) -> None:
     ]
     others = ["api.example.org", "2600::1", "::ffff:8.8.8.8", "134744072", "169.254.0.7", "internal.example.com"]
     assert [host for host in own + others + others if is_own_server(host)] == own
-    assert instrumented()["skipped_hosts"] == sorted(others) and len(caplog.records) == len(others)
+    assert instrumented()["skipped_hosts"] == sorted(others) and not caplog.records
     instrument(Clock(), hosts=["*.Example.org"])
     instrument(hosts=["2600::/16"])
     assert instrumented()["skipped_hosts"] == sorted(others[2:])

@@ -18,6 +18,7 @@ from flocktime import Timestamp, instrument
 from flocktime.integrations._shared import celery_tasks
 from flocktime.integrations.celery import connect
 from tests.celery_on_files import TIMEOUT_S, make_app, wait
+from tests.instrument import test_call
 from tests.instrument.clocks import SKEW_US, counted, failing, standing
 from tests.support import ROOT, environment
 
@@ -151,3 +152,41 @@ app.backend.mark_as_done(app.send_task("work").id, 1)
 assert counters(clock)["injected"] == 2 and not instrumented()["failed"]
 """
     subprocess.run([sys.executable, "-P", "-c", program], env=environment(), check=True, timeout=TIMEOUT_S)
+
+
+@pytest.mark.parametrize(("ending", "line"), [("failure", "raised unexpected"), ("return", "succeeded in")])
+def test_the_outcome_precedes_the_callers_next_line(worker, tmp_path, ending, line):
+    """The worker logs it after it has stored the result."""
+    clock = instrument(standing(-SKEW_US))
+    with suppress(ValueError):
+        wait(worker.signature("work", [ending]).delay())
+    after = str(clock.now())
+    wait(worker.signature("work", ["return"]).delay())  # the first task has then ended
+    lines = (tmp_path / "log").read_text().splitlines()
+    running, outcome = (next(each.split()[0] for each in lines if text in each) for text in ("running", line))
+    assert running < outcome < after
+
+
+@pytest.mark.parametrize("zone", ["EST5", "JST-9"])
+@pytest.mark.parametrize("version", ["installed", "oldest", "untested"])
+def test_the_time_of_a_result_keeps_its_meaning(tmp_path, zone, version):
+    """The SQL backend deletes results by that time. In an untested version, it is left alone, with one warning."""
+    if version == "oldest" and "OLDEST_CELERY" not in os.environ:
+        pytest.skip("./check instrument installs the oldest Celery")
+    program = f"""
+        import datetime, os, sys
+        if {version == "oldest"}:
+            sys.path.insert(0, os.environ["OLDEST_CELERY"])
+        import celery, flocktime
+        if {version == "untested"}:
+            celery.VERSION = (5, 2, 7)
+        flocktime.instrument()
+        app = celery.Celery(backend="db+sqlite:///results.db", result_expires=3600)
+        for task in ("first", "second"):
+            app.backend.store_result(task, "paper", "SUCCESS")
+        app.backend.cleanup()
+        done = app.backend.get_task_meta("first")["date_done"].replace(tzinfo=datetime.UTC)
+        assert abs(done - datetime.datetime.now(datetime.UTC)) < datetime.timedelta(minutes=30)
+    """
+    log = test_call.run(program, tmp_path, TZ=zone)
+    assert log.count("Upgrade Celery to 5.3") == (1 if version == "untested" else 0)

@@ -103,6 +103,16 @@ def test_order(web_server, framework, client, set_up) -> None:
             assert before < latest_line(url, "handled") < latest_line(url, f"GET /{action}") < after, (offset_s, action)
 
 
+@each_framework
+@pytest.mark.parametrize("set_up", ["call", "explicit"])
+def test_the_traceback_precedes_the_callers_error(web_server, framework, set_up) -> None:
+    """Starlette sends status 500 first, and uvicorn logs the cause afterwards."""
+    url = web_server(framework, set_up)
+    clock = instrument(clock_beside(url, -0.4))
+    assert with_urllib(f"{url}/fail") == 500
+    assert latest_line(url, "handled") < latest_line(url, "traceback") < clock.now()
+
+
 @pytest.mark.parametrize("client", [with_httpx, with_async_httpx])
 def test_the_line_that_httpx_logs(web_server, client, caplog) -> None:
     """httpx's own line about a response sorts after the lines of a server whose clock is ahead."""

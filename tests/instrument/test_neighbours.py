@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import asyncio
 import json
+import logging
 import socket
 import ssl
 import threading
@@ -27,7 +28,11 @@ from botocore.credentials import Credentials
 
 from flocktime import Clock, instrument
 from flocktime.integrations.headers import counters
+from flocktime.testing import SkewedSource
+from tests.instrument.clocks import failing
 from tests.instrument.test_call import run
+from tests.instrument.test_further_frameworks import with_tornado
+from tests.instrument.test_http import CLIENTS
 
 AUTHORITY = trustme.CA()
 
@@ -231,3 +236,73 @@ def test_a_gateway_does_not_pass_on_an_ignored_or_rejected_timestamp(server, clo
         app.get("/")(lambda: pool.submit(requests.get, server.url, headers=dict(flask.request.headers)).result().text)
         app.test_client().get("/", headers={"flocktime": value}, environ_base={"REMOTE_ADDR": caller})
     assert server.seen[0]["flocktime"] < clock.now().to_hex()
+
+
+@pytest.fixture
+def cluster_dns(server, monkeypatch):
+    """Every name and port leads to the test's server, and no name is looked up."""
+    resolve = socket.getaddrinfo
+    monkeypatch.setattr(
+        socket,
+        "getaddrinfo",
+        lambda host, port, *args, **kwargs: resolve("127.0.0.1", server.server_port, *args, **kwargs),
+    )
+    monkeypatch.setattr("aiohttp.connector.DefaultResolver", aiohttp.ThreadedResolver)
+    monkeypatch.setenv("no_proxy", "*")
+
+
+def wait_for_notices():
+    for thread in threading.enumerate():
+        if thread.name in ("flocktime-log", "flocktime-lookup"):
+            thread.join(60)
+
+
+@pytest.mark.parametrize("get", [*CLIENTS, with_tornado])
+def test_a_skipped_name_with_a_private_address(server, clock, cluster_dns, get, capsys) -> None:
+    """It gets no timestamps and one warning, whose advice connects it."""
+    url = f"http://stock.default:{server.server_port}/"
+    assert get(url) == get(url) == 200
+    wait_for_notices()
+    assert capsys.readouterr().err.count("instrument(hosts=['stock.default'])") == 1
+    instrument(hosts=["stock.default"])
+    get(url)
+    assert ["flocktime" in headers for headers in server.seen] == [False, False, True]
+
+
+@each_client
+@pytest.mark.parametrize("scheme", ["http", "https"])
+def test_a_private_proxy_causes_no_warning(server, clock, get, scheme, capsys) -> None:
+    """Its address says nothing about the server."""
+    get(f"{scheme}://third.example/", server.url)
+    wait_for_notices()
+    assert "flocktime" not in capsys.readouterr().err
+
+
+def test_a_redirect_with_tornado(server, clock, cluster_dns) -> None:
+    """The third party sees no timestamp, and its own is not merged."""
+    assert with_tornado(f"{server.url}/away") == 200
+    assert ["flocktime" in headers for headers in server.seen] == [True, False]
+    assert counters(clock)["adopted"] == 1
+
+
+@pytest.mark.parametrize(
+    ("new_clock", "problem"),
+    [(failing, "messages carry no timestamps"), (lambda: Clock(source=SkewedSource(-3600)), "refused the timestamp")],
+)
+def test_a_log_handler_is_not_entered_from_its_own_request(server, new_clock, problem, caplog, monkeypatch) -> None:
+    """With a lock of its own, it would deadlock. It gets the warning afterwards."""
+    calls = []
+
+    class Shipper(logging.Handler):
+        def emit(self, record):
+            calls.append(record.getMessage())
+            if len(calls) == 1:
+                with_urllib(server.url, None)
+                calls.append("shipped")
+
+    instrument(new_clock())
+    caplog.set_level(logging.INFO)
+    monkeypatch.setattr(logging.root, "handlers", [Shipper()])
+    logging.info("order confirmed")
+    wait_for_notices()
+    assert calls == ["order confirmed", "shipped", calls[2]] and problem in calls[2]

@@ -6,6 +6,7 @@ Its clocks stand still, so the order of two processes depends on their headers a
 
 from __future__ import annotations
 
+import asyncio
 import json
 import logging
 import socket
@@ -20,6 +21,8 @@ from flocktime.integrations.logging import stamp_logs
 from flocktime.testing import ManualSource
 
 FRAMEWORKS = ["fastapi", "flask", "django_wsgi", "django_asgi", "aiohttp"]
+#: These have no explicit integration of their own, and need the packages of the slow tests.
+FURTHER_FRAMEWORKS = ["quart", "litestar", "falcon_wsgi", "falcon_asgi", "connexion", "tornado"]
 source = ManualSource(start_us=1_800_000_000_000_000)
 clock = Clock(source=source)
 log = BufferingHandler(1_000_000)
@@ -35,6 +38,7 @@ def handle(action):
     if action == "fail":
         raise LookupError("the shelf is empty")
     lines = [(record.getMessage(), record.flocktime.to_hex()) for record in list(log.buffer)[-20:]]
+    lines += [("traceback", record.flocktime.to_hex()) for record in list(log.buffer)[-20:] if record.exc_info]
     return json.dumps({"now": clock.now().to_hex(), "lines": lines, "counters": counters(clock)})
 
 
@@ -107,6 +111,74 @@ def aiohttp(options):
     if options:
         setup(app, clock, **options)
     web.run_app(app, sock=socket.socket(fileno=int(sys.argv[1])), print=None)
+
+
+def quart(_):
+    from quart import Quart
+
+    app = Quart("shop")
+    app.get("/<action>")(handle)
+    serve_asgi(app)
+
+
+def litestar(_):
+    from litestar import Litestar, get
+
+    @get("/{action:str}")
+    async def view(action: str) -> str:
+        return handle(action)
+
+    serve_asgi(Litestar([view], logging_config=None))
+
+
+def falcon_wsgi(_):
+    import falcon
+
+    def view(request, response):
+        response.text = handle(request.path[1:])
+
+    app = falcon.App()
+    app.add_sink(view)
+    serve_wsgi(app)
+
+
+def falcon_asgi(_):
+    import falcon.asgi
+
+    async def view(request, response):
+        response.text = handle(request.path[1:])
+
+    app = falcon.asgi.App()
+    app.add_sink(view)
+    serve_asgi(app)
+
+
+def connexion(_):
+    from connexion import AsyncApp
+    from starlette.responses import Response
+
+    app = AsyncApp(__name__)
+    app.add_url_rule("/{action}", "view", lambda request: Response(handle(request.path_params["action"])))
+    serve_asgi(app)
+
+
+def tornado(_):
+    from tornado import httpserver, web
+
+    class View(web.RequestHandler):
+        def get(self, action):
+            self.write(handle(action))
+
+    def log_as_jupyter_does(handler):
+        logging.getLogger("shop").info("GET %s", handler.request.path)
+
+    async def serve():
+        listener = socket.socket(fileno=int(sys.argv[1]))
+        listener.setblocking(False)
+        httpserver.HTTPServer(web.Application([("/(.*)", View)], log_function=log_as_jupyter_does)).add_socket(listener)
+        await asyncio.Event().wait()
+
+    asyncio.run(serve())
 
 
 def serve_asgi(app):

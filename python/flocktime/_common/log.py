@@ -6,14 +6,13 @@ from flocktime._common.steady import monotonic
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from collections.abc import Hashable
     from logging import Logger
 
 #: For each problem, the monotonic time of its latest report.
-_reported_s: dict[Hashable, float] = {}
+_reported_s: dict[object, float] = {}
 
 
-def is_due(problem: Hashable, every_s: float = 3600.0) -> bool:
+def is_due(problem: object, every_s: float = 3600.0) -> bool:
     """Return ``True`` for the first report of a problem, and then at most once in ``every_s`` seconds.
 
     It takes no lock, so it is safe in a signal handler and after a fork. Two threads may therefore report at the same moment.

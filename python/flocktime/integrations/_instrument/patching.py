@@ -9,49 +9,17 @@ from __future__ import annotations
 import sys
 import threading
 from collections.abc import Callable, Sequence
-from functools import wraps
 from importlib import import_module
 from importlib.machinery import ModuleSpec
 from pkgutil import resolve_name
 from types import ModuleType
-from typing import TYPE_CHECKING, Any, Final, NamedTuple
+from typing import Any, Final
 
 from flocktime._common.log import logger
+from flocktime.integrations._instrument.libraries import CONNECTED, WATCHED
+from flocktime.integrations._instrument.wrappers import Patch
 
-if TYPE_CHECKING:  # PyInstaller cannot see that `_apply` imports these modules by name.
-    from flocktime.integrations._instrument.libraries import (  # noqa: F401
-        aiohttp,
-        asgi,
-        celery,
-        grpc,
-        http_client,
-        httpx,
-        opentelemetry,
-        wsgi,
-    )
-
-#: For each module, the function in ``libraries/`` that connects it.
-_LIBRARIES: Final = {
-    "aiohttp.client_reqrep": "aiohttp:client",
-    "aiohttp.web_app": "aiohttp:server",
-    "celery.app.task": "celery:task",
-    "celery.backends.base": "celery:backend",
-    "celery.backends.redis": "celery:redis_backend",
-    "celery.backends.rpc": "celery:rpc_backend",
-    "celery.signals": "celery:signals",
-    "django.core.handlers.asgi": "asgi:django",
-    "django.core.handlers.wsgi": "wsgi:django",
-    "flask.app": "wsgi:flask",
-    "grpc._channel": "grpc:client",
-    "grpc._server": "grpc:server",
-    "grpc.aio._call": "grpc:async_client",
-    "grpc.aio._server": "grpc:async_server",
-    "http.client": "http_client:patches",
-    "httpx": "httpx:patches",
-    "httpx2": "httpx:patches",
-    "opentelemetry.trace": "opentelemetry:patches",
-    "starlette.applications": "asgi:starlette",
-}
+_LIBRARIES: Final = CONNECTED | WATCHED
 
 connected: Final[set[str]] = set()
 #: The modules that were left alone, each with the reason.
@@ -60,14 +28,6 @@ failed: Final[dict[str, str]] = {}
 _claims: Final[dict[ModuleType, object]] = {}
 #: The patches that wrap a function from outside their library, such as a mock, each with the name of its module.
 _over_mocks: Final[dict[tuple[Any, str], str]] = {}
-
-
-class Patch(NamedTuple):
-    """A replacement for a method of a class, or for a function of a module."""
-
-    owner: Any
-    name: str
-    replacement: Callable[..., Any]
 
 
 def start() -> None:
@@ -88,12 +48,6 @@ def restore() -> None:
             _apply(name, sys.modules[name], only_originals=True)
 
 
-def require(owner: object, *names: str) -> None:
-    """Raise ``AttributeError`` now for an attribute that a patch would miss during a request."""
-    for name in names:
-        getattr(owner, name)
-
-
 def _connect(name: str, module: ModuleType) -> None:
     token = object()
     if _claims.setdefault(module, token) is token:
@@ -105,14 +59,17 @@ def _is_original(function: Any, name: str) -> bool:
     return bool(getattr(function, "__globals__", {}).get("__name__", "").partition(".")[0] == name.partition(".")[0])
 
 
-def _function_for(name: str) -> Any:
-    return resolve_name(f"{__package__}.libraries.{_LIBRARIES[name]}")
+def _function_for(name: str) -> Callable[[ModuleType], list[Patch]]:
+    path, *arguments = _LIBRARIES[name].split()
+    function = resolve_name(f"{__package__}.libraries.{path}")
+    return lambda module: function(module, *arguments)
 
 
 def _apply(name: str, module: ModuleType, *, only_originals: bool) -> None:
     try:
         patches = _function_for(name)(module)
-        methods = [wraps(getattr(patch.owner, patch.name))(patch.replacement) for patch in patches]
+        patches += [copy for patch in patches for copy in patch.for_copies()]
+        methods = [patch.replacement() for patch in patches]
         for patch, method in zip(patches, methods, strict=True):
             if not _is_original(method.__wrapped__, name):
                 if only_originals:
@@ -120,6 +77,8 @@ def _apply(name: str, module: ModuleType, *, only_originals: bool) -> None:
                 _over_mocks[patch.owner, patch.name] = name
             setattr(patch.owner, patch.name, method)
     except Exception as error:  # a new version of a library must not stop the application
+        if name in WATCHED:
+            return  # no timestamp depends on this patch, so the user has nothing to do
         failed[name] = f"{type(error).__name__}: {error}"
         logger().warning(
             "%s carries no timestamps, because this version cannot be patched (%s). "
@@ -128,7 +87,8 @@ def _apply(name: str, module: ModuleType, *, only_originals: bool) -> None:
             failed[name],
         )
     else:
-        connected.add(name)
+        if name in CONNECTED:
+            connected.add(name)
 
 
 class _Finder:

@@ -6,19 +6,24 @@ more key in the record of a result. Processes without flocktime ignore that key.
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import copy_context
 from datetime import UTC, datetime, timedelta
 from functools import cache, wraps
-from typing import Any
+from math import inf
+from typing import Any, Final
 
 from flocktime import ClockError, Timestamp
-from flocktime._common.log import logger
+from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.celery_tasks import explicit_clock, is_implicit, stamp
-from flocktime.integrations.headers import extract
+from flocktime.integrations._shared.context import outcome
+from flocktime.integrations._shared.receiving import receive_response
+
+_OLDEST_TESTED: Final = (5, 3)
 
 
 @cache
@@ -65,10 +70,32 @@ def _after(method: Callable[..., Any], handle: Callable[[dict[str, Any]], None])
 
 def _add_timestamp(record: dict[str, Any]) -> None:
     stamp(record)
+    if HEADER not in record:
+        return
+    timestamp = Timestamp.from_hex(record[HEADER])
+    # A failure is also stored for the rest of a chain, and the caller may see any of these records first.
+    if record.get("status") in ("SUCCESS", "FAILURE") and outcome.get() is None:
+        outcome.set(timestamp)
     # The SQL backend stores only its own columns, and is the one that asks for a datetime. There, that time stands in.
-    if HEADER in record and isinstance(done := record.get("date_done"), datetime):
-        timestamp = Timestamp.from_hex(record[HEADER])
-        record["date_done"] = (timestamp.to_datetime() + timedelta(microseconds=1)).astimezone(done.tzinfo)
+    if isinstance(done := record.get("date_done"), datetime) and _knows_date_done():
+        later = timestamp.to_datetime() + timedelta(microseconds=1)
+        # Celery 5.3 stores UTC without a zone.
+        record["date_done"] = later.astimezone(done.tzinfo) if done.tzinfo else later.replace(tzinfo=None)
+
+
+def _knows_date_done() -> bool:
+    """Whether we have tested what that column means in this version. Celery deletes results by it."""
+    version = sys.modules["celery"].VERSION[:2]
+    if version >= _OLDEST_TESTED:
+        return True
+    if is_due("old Celery", inf):
+        logger().warning(
+            "results in the SQL backend of Celery %d.%d carry no timestamps, so events may be out of order. "
+            "Upgrade Celery to %d.%d or newer",
+            *version,
+            *_OLDEST_TESTED,
+        )
+    return False
 
 
 def _merge_timestamp(record: dict[str, Any]) -> None:
@@ -78,7 +105,7 @@ def _merge_timestamp(record: dict[str, Any]) -> None:
         if is_implicit():
             copy_context().run(messages.merge_response, [value], None)  # no other layer sees this message
         if clock is not None:
-            extract(clock, {HEADER: value})
+            receive_response(clock, {HEADER: value})
     elif isinstance(done := record.get("date_done"), datetime):
         aware = done if done.tzinfo else done.replace(tzinfo=UTC)
         if is_implicit():

@@ -15,6 +15,7 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime import ClockError
 from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.carriers import HEADER, clock_and_flock, read_headers
+from flocktime.integrations._shared.context import outcome
 from flocktime.integrations._shared.receiving import receive_plain
 from flocktime.integrations.headers import extract, inject
 
@@ -54,6 +55,7 @@ def connect_signals(signals: Any) -> None:
     publish.connect(_on_publish)
     received.connect(_on_received)
     prerun.connect(_on_start)
+    signals.task_postrun.connect(_on_end)
 
 
 @cache
@@ -94,6 +96,7 @@ def _on_received(request: Any, **_: Any) -> None:
 
 
 def _on_start(task: Any, **_: Any) -> None:
+    outcome.set(None)
     request = task.request
     if (received := vars(request).pop(_RECEIVED, None)) is not None:
         _merge_uncounted(received)
@@ -103,6 +106,11 @@ def _on_start(task: Any, **_: Any) -> None:
         messages.accept(_values(request.headers), str(request.origin or ""))
     if explicit is not None:
         extract(explicit, request.headers, sender=request.origin)
+
+
+def _on_end(**_: Any) -> None:
+    outcome.set(None)
+    messages.finish()
 
 
 def _merge_uncounted(value: object) -> None:

@@ -18,6 +18,10 @@ ignored: Final[ContextVar[tuple[str, ...]]] = ContextVar("flocktime.ignored", de
 untrusted: Final[deque[Timestamp]] = deque(maxlen=1024)
 #: The timestamp of the response that has just started, until the next log record. The server's access line takes it.
 response: Final[ContextVar[Timestamp | None]] = ContextVar("flocktime.response", default=None)
+#: Whether the next log record is an access line, whatever its logger.
+is_access_line: Final = ContextVar("flocktime.is_access_line", default=False)
+#: The timestamp of a response with status 500, or of a task's result. Servers and workers log that outcome only afterwards.
+outcome: Final[ContextVar[Timestamp | None]] = ContextVar("flocktime.outcome", default=None)
 
 
 def is_counted(received: Received) -> bool:

@@ -14,6 +14,7 @@ from typing import Any, Final
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
+from flocktime.integrations._shared import notices, unconnected
 from flocktime.integrations._shared.callers import text_of
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted
@@ -40,7 +41,7 @@ def use(new_clock: Clock, new_description: str) -> None:
 
 
 def announce(*, is_last_chance: bool = False) -> None:
-    """Log once which clock is used. Many programs configure logging after the call, so the first message tries again."""
+    """Log once which clock is used. Many programs configure logging after the call, so a server tries again later."""
     global _is_announced
     if not _is_announced and (is_last_chance or logger().isEnabledFor(logging.INFO)):
         _is_announced = True
@@ -55,9 +56,19 @@ def outgoing(existing: Iterable[object] = (), reply_to: Received | None = None) 
             greatest timestamp is sent.
         reply_to: the result of ``accept``, if the message is a response.
     """
-    if not _is_announced:
-        announce(is_last_chance=True)
-    timestamps = [timestamp for timestamp in _parsed(existing) if timestamp not in untrusted.copy()]
+    if reply_to is not None:
+        return _header(existing, reply_to)
+    token = notices.is_in_client.set(True)
+    try:
+        return _header(existing, None)
+    finally:
+        notices.is_in_client.reset(token)
+
+
+def _header(existing: Iterable[object], reply_to: Received | None) -> str | None:
+    timestamps = []
+    if existing:
+        timestamps = [timestamp for timestamp in _parsed(existing) if timestamp not in untrusted.copy()]
     try:
         own, _ = issue(clock, None, None, reply_to)
     except ClockError as error:
@@ -78,6 +89,7 @@ def accept(values: Sequence[object], sender: str | None, forwarded: Iterable[str
     """
     if not _is_announced:
         announce(is_last_chance=True)
+    unconnected.is_connected = True
     if response.get() is not None:
         response.set(None)  # the previous request of this thread had no access line
     if values and not is_own_caller(sender, forwarded):
@@ -101,7 +113,11 @@ def is_merged(outer: object) -> bool:
 def merge_response(values: Sequence[object], sender: str | None) -> None:
     """Merge the values of the header in a response from an own server."""
     counted.set(None)
-    _merge(values, sender, takes_epochs=True)
+    token = notices.is_in_client.set(True)
+    try:
+        _merge(values, sender, takes_epochs=True)
+    finally:
+        notices.is_in_client.reset(token)
 
 
 def values_in(headers: Iterable[tuple[Any, Any]]) -> list[Any]:
@@ -152,7 +168,8 @@ def _is_from_explicit_layer(timestamp: Timestamp) -> bool:
 
 def _report(error: ClockError) -> None:
     if is_due(("instrument", type(error))):
-        logger().error(
+        notices.log(
+            logging.ERROR,
             "messages carry no timestamps for now, so events may be out of order: %s: %s",
             type(error).__name__,
             clean(str(error)),

@@ -3,27 +3,30 @@
 from __future__ import annotations
 
 import re
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from fnmatch import fnmatchcase
 from functools import lru_cache
 from ipaddress import ip_network
-from typing import Final
+from typing import Any, Final
 
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared.callers import Network, address_of, public_caller
+from flocktime.integrations._shared.notices import report_from_client
 
 _INTERNAL_SUFFIXES: Final = (".internal", ".local", ".localhost", ".svc")
 #: These look internal, but belong to a cloud provider.
 _METADATA_SERVERS: Final = frozenset({"metadata", "metadata.google.internal", "100.100.100.200", "fd00:ec2::254"})
 #: A name in Compose or Kubernetes. Resolvers read a single number as an IP address.
 _SERVICE_NAME: Final = re.compile(r"(?!\d+$|0x)[^.]+")
-#: A crawler would otherwise fill the memory and the log.
+#: A crawler would otherwise fill the memory.
 _MAX_SKIPPED: Final = 100
+_MAX_REPORTED: Final = 10
 
 _patterns: frozenset[str] = frozenset()
 _networks: frozenset[Network] = frozenset()
 skipped: Final[set[str]] = set()
+_reported: Final[set[str]] = set()
 
 
 def add(hosts: Iterable[str]) -> None:
@@ -41,17 +44,35 @@ def add(hosts: Iterable[str]) -> None:
 
 
 def is_own_server(host: str | None) -> bool:
-    """Whether a host name or IP address, without a port, gets timestamps. Each other host is logged once."""
+    """Whether a host name or IP address, without a port, gets timestamps. Each other host is listed in ``skipped``."""
     if not host:
         return False
     if _is_own(host):
         return True
     if host not in skipped and len(skipped) < _MAX_SKIPPED:
-        skipped.add(host)  # first, because a log handler may call the same host
-        logger().info(
-            "requests to %s carry no timestamp. If it is yours, pass it in instrument(hosts=[...])", clean(host)
-        )
+        skipped.add(host)
     return False
+
+
+def check_skipped(host: str, peer: Callable[[], Any]) -> None:
+    """Warn once if a name that gets no timestamps has a private address, as ``stock.default`` has in Kubernetes.
+
+    Args:
+        host: the name, for which ``is_own_server`` has returned ``False``.
+        peer: returns the socket address of the server, or ``None`` if the connection leads to a proxy.
+    """
+    if host in _reported or len(_reported) >= _MAX_REPORTED:
+        return
+    try:
+        address = address_of(peer()[0])
+    except Exception:  # mocks, Unix sockets and closed connections have no address, and a hint must not fail a request
+        return
+    if address is not None and _is_own(str(address)) and host not in _METADATA_SERVERS:
+        _reported.add(host)
+        report_from_client(
+            f"requests to {clean(host)} carry no timestamps, although it has the private address {address}, so events may be "
+            f"out of order. If the host is yours, call instrument(hosts=[{host!r}])"
+        )
 
 
 def is_own_caller(sender: str | None, forwarded: Iterable[str]) -> bool:

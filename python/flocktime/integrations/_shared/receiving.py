@@ -22,6 +22,7 @@ from flocktime._common.errors import clean, drift_message, epoch_error
 from flocktime.integrations._shared.carriers import (
     FLOCK_HEADER,
     HEADER,
+    clock_and_flock,
     read_headers,
 )
 from flocktime.integrations._shared.context import counted, is_counted
@@ -93,10 +94,13 @@ class Received:
 def receive(clock: Clock, flock: Flock | None, headers: Any, sender: str | None, *, takes_epochs: bool) -> Received:
     """``extract`` for the integrations. Without ``takes_epochs``, only a signed header can bring a later epoch."""
     sent, signed = read_ordinary(headers) or read_headers(headers)
-    if flock is None or signed is None:
-        received = receive_plain(clock, sent, None, takes_epochs=takes_epochs)
-    else:
+    if flock is not None and signed is not None:
         received = _receive_signed(clock, flock, sent, signed, takes_epochs=takes_epochs)
+    elif isinstance(sent, Timestamp):  # this is the usual case of ``receive_plain``, inline for speed
+        timestamp, outcome, error = _merge(clock, sent, trusted=False, takes_epochs=takes_epochs)
+        received = new_frozen(Received, (timestamp, sent, outcome, error, None, None))
+    else:
+        received = receive_plain(clock, sent, None, takes_epochs=takes_epochs)
     if counted.get() is not None and is_counted(received):
         return received
     clock._count(received.outcome)
@@ -105,6 +109,12 @@ def receive(clock: Clock, flock: Flock | None, headers: Any, sender: str | None,
     elif _refusals.omitted:
         _refusals.report_omitted()
     return received
+
+
+def receive_response(clock: Clock | Flock, headers: Any, *, sender: str | None = None) -> Received:
+    """``extract`` for a client. A response does not show that the process's own server is connected."""
+    own_clock, flock = clock_and_flock(clock)
+    return receive(own_clock, flock, headers, sender, takes_epochs=True)
 
 
 def receive_plain(

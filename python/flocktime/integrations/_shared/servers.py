@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime import LeaseExpired, NotReady
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
+from flocktime.integrations._shared import unconnected
 from flocktime.integrations._shared.callers import public_caller
 from flocktime.integrations._shared.carriers import FLOCK_HEADER, HEADER, clock_and_flock
 from flocktime.integrations._shared.receiving import Received, receive
@@ -64,6 +65,7 @@ def accept_request(
 
     With ``private_only``, a server passes the values of the forwarding headers as ``forwarded``.
     """
+    unconnected.is_connected = True
     try:
         if forwarded is not None:
             return extract_private(clock, headers, sender, forwarded)

@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+import logging
 from datetime import timedelta
 from typing import Final
 
 from flocktime import Clock, ClockError
 from flocktime._common.errors import clean
-from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
+from flocktime.integrations._shared import notices
 from flocktime.integrations.refusals import PERIOD_S
 
 #: Reading the lead costs as much as a header, so it is read only so often.
@@ -32,7 +33,8 @@ def warn_if_ahead(clock: Clock) -> None:
     if limit is None or ahead <= max(limit, _MIN_LEAD):
         return
     _next_check_s = now_s + PERIOD_S
-    logger().warning(
+    notices.log(
+        logging.WARNING,
         "the timestamps of %s are %.1f s ahead of its own time, probably because its clock was fast and has been set back. "
         "Peers with a drift limit of %g s reject them for another %.1f s, so events may be out of order. Wait, or start a new "
         "epoch (docs/operations/runbook-wrong-clock.md). A restart without a host page also helps, but new events then "

@@ -22,11 +22,11 @@ from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
 from flocktime.events.waiting import Deadline, Waker, wait
 from flocktime.integrations._shared.carriers import clock_and_flock
+from flocktime.integrations._shared.notices import report
 from flocktime.integrations.logging._drafts import Draft, formatted
 from flocktime.integrations.logging._handler_lists import checked_handlers
 from flocktime.integrations.logging._records import keep_timestamp, stamp
 from flocktime.integrations.logging._stamping import (
-    report,
     report_clock_error,
 )
 

@@ -4,15 +4,16 @@ from __future__ import annotations
 
 import logging
 import sys
-from contextlib import suppress
 from functools import cache, wraps
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError, Timestamp
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due
+from flocktime.integrations._shared import messages, unconnected
 from flocktime.integrations._shared.carriers import clock_and_flock
-from flocktime.integrations._shared.context import response
+from flocktime.integrations._shared.context import is_access_line, outcome, response
+from flocktime.integrations._shared.notices import report
 from flocktime.integrations.logging._records import FIELD, TimestampText, keep_timestamp, stamp
 
 if TYPE_CHECKING:
@@ -23,8 +24,19 @@ if TYPE_CHECKING:
     Event = MutableMapping[str, Any]
 
 _ACCESS_LOGGERS: Final = frozenset(
-    {"aiohttp.access", "django.server", "gunicorn.access", "hypercorn.access", "uvicorn.access", "werkzeug"}
+    {
+        "aiohttp.access",
+        "django.server",
+        "granian.access",
+        "gunicorn.access",
+        "hypercorn.access",
+        "tornado.access",
+        "uvicorn.access",
+        "werkzeug",
+    }
 )
+#: These log the traceback of a request, or the end of a task, after the caller has received the result.
+_OUTCOME_LOGGERS: Final = frozenset({"celery.app.trace", "gunicorn.error", "hypercorn.error", "uvicorn.error"})
 #: The clock of the latest call of ``stamp_logs``.
 _clock: Clock | None = None
 _has_prefix = False
@@ -101,9 +113,13 @@ class _Handle:
 @cache
 def _wrap_format() -> None:
     """Add the prefix in the handlers that write text. A formatter would also add it to the messages of queues and exporters."""
+    wrapper = vars(logging.StreamHandler).get("format")  # another tool may have wrapped the inherited method
 
     def format_with_prefix(self: logging.StreamHandler[Any], record: logging.LogRecord) -> Any:
-        line = super(logging.StreamHandler, self).format(record)
+        if wrapper is None:  # noqa: SIM108
+            line = super(logging.StreamHandler, self).format(record)
+        else:
+            line = wrapper.__get__(self, type(self))(record)
         text = vars(record).get(FIELD)
         if _has_prefix and isinstance(line, str) and isinstance(text, str) and text not in line:
             if not _is_json(line):
@@ -174,13 +190,27 @@ def loguru_patcher(clock: Clock | Flock) -> Callable[[Any], None]:
 
 
 def _of_record(clock: Clock, record: logging.LogRecord) -> Timestamp | None:
-    """Give an access line the timestamp of its response. A new timestamp could sort after the caller's next line."""
+    """Give a server's lines about a response the timestamp of that response. A new timestamp could sort after the caller's."""
+    if messages.is_active and not unconnected.is_connected and _shows_a_request(record):
+        unconnected.check()
     sent = response.get()
     if sent is not None:
         response.set(None)  # an access line must not overtake another record, for example from a streamed body
-        if record.name in _ACCESS_LOGGERS:
+        if record.name in _ACCESS_LOGGERS or is_access_line.get():
             return sent
+    ended = outcome.get()
+    if ended is not None:
+        outcome.set(None)
+        if record.name in _OUTCOME_LOGGERS:
+            return ended
     return _now(clock)
+
+
+def _shows_a_request(record: logging.LogRecord) -> bool:
+    """Whether a server has answered a request. uWSGI and Granian are compiled, so ``instrument`` cannot watch their methods."""
+    if record.name in _ACCESS_LOGGERS:
+        return record.name != "werkzeug"  # that logger also announces the start
+    return "uwsgi" in sys.modules and unconnected.has_uwsgi_answered()
 
 
 def _now(clock: Clock) -> Timestamp | None:
@@ -196,10 +226,3 @@ def report_clock_error(error: ClockError) -> None:
     """Report an error of the clock once, and not for each record."""
     if is_due(("logging", type(error))):
         report(f"log lines have no timestamp for now: {type(error).__name__}: {clean(str(error))}")
-
-
-def report(problem: str) -> None:
-    """Write a problem of logging itself to ``sys.stderr``, as ``logging`` does, unless ``logging.raiseExceptions`` is false."""
-    if logging.raiseExceptions and sys.stderr is not None:
-        with suppress(OSError, ValueError):  # it may be closed
-            sys.stderr.write(f"flocktime: {problem}\n")

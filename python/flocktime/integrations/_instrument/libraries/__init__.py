@@ -1,1 +1,66 @@
-"""One module for each library or interface. ``patching.py`` lists them, and says what their functions return."""
+"""The table of the libraries that ``instrument`` patches. ``patching.py`` says what their functions return."""
+
+from __future__ import annotations
+
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:  # PyInstaller cannot see that these modules are imported by name.
+    from flocktime.integrations._instrument.libraries import (  # noqa: F401
+        aiohttp,
+        asgi,
+        celery,
+        grpc,
+        http_client,
+        httpx,
+        opentelemetry,
+        servers,
+        tornado,
+        wsgi,
+    )
+
+#: For each module that carries timestamps: the function in this folder that connects it, and that function's further arguments.
+CONNECTED: Final = {
+    "aiohttp.client_reqrep": "aiohttp:client",
+    "aiohttp.web_app": "aiohttp:server",
+    "celery.app.task": "celery:task",
+    "celery.backends.base": "celery:backend",
+    "celery.backends.redis": "celery:redis_backend",
+    "celery.backends.rpc": "celery:rpc_backend",
+    "celery.signals": "celery:signals",
+    "connexion.middleware.main": "asgi:application ConnexionMiddleware",
+    "django.core.handlers.asgi": "asgi:application ASGIHandler",
+    "django.core.handlers.wsgi": "wsgi:application WSGIHandler",
+    "falcon.app": "wsgi:application App",
+    "falcon.asgi.app": "asgi:application App",
+    "flask.app": "wsgi:application Flask",
+    "grpc._channel": "grpc:client",
+    "grpc._server": "grpc:server",
+    "grpc.aio._call": "grpc:async_client",
+    "grpc.aio._server": "grpc:async_server",
+    "http.client": "http_client:patches",
+    "httpx": "httpx:patches",
+    "httpx2": "httpx:patches",
+    "litestar.app": "asgi:application Litestar",
+    "opentelemetry.trace": "opentelemetry:patches",
+    "quart.app": "asgi:application Quart",
+    "starlette.applications": "asgi:application Starlette",
+    "tornado.http1connection": "tornado:connection",
+    "tornado.simple_httpclient": "tornado:client",
+    "tornado.web": "tornado:handler",
+}
+
+#: The same for modules that are patched only to warn about messages without a timestamp. ``instrumented`` does not list them.
+WATCHED: Final = {
+    "cheroot.wsgi": "servers:watch Gateway start_response",
+    "daphne.server": "servers:watch Server log_action",
+    "gevent.pywsgi": "servers:watch WSGIHandler start_response",
+    "gunicorn.http.wsgi": "servers:watch Response start_response",
+    "http.server": "servers:watch BaseHTTPRequestHandler log_message",
+    "hypercorn.logging": "servers:watch Logger access",
+    "sanic.http.http1": "servers:watch Http respond",
+    "tornado.curl_httpclient": "tornado:curl_client",
+    "uvicorn.protocols.http.h11_impl": "servers:watch H11Protocol on_response_complete",
+    "uvicorn.protocols.http.httptools_impl": "servers:watch HttpToolsProtocol on_response_complete",
+    "waitress.task": "servers:watch Task build_response_header",
+    "werkzeug.serving": "servers:watch WSGIRequestHandler log_request",
+}

@@ -1,33 +1,33 @@
-"""Starlette, FastAPI, and Django under ASGI. The application's ``__call__`` is outside all its middleware and error handlers."""
+"""ASGI frameworks. The application's ``__call__`` is outside all its middleware and error handlers."""
 
 from __future__ import annotations
 
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument.patching import Patch
-from flocktime.integrations._shared import messages
+from flocktime.integrations._instrument.wrappers import Function, Patch
+from flocktime.integrations._shared import messages, unconnected
 from flocktime.integrations._shared.callers import forwarded_in_pairs
+from flocktime.integrations._shared.context import outcome, response
 from flocktime.integrations.asgi import _STARTS, Message, Receive, Scope, Send
 
 
-def starlette(module: ModuleType) -> list[Patch]:
-    return _patches(module.Starlette)
+def application(module: ModuleType, class_name: str) -> list[Patch]:
+    framework = getattr(module, class_name)
+    unconnected.frameworks.add(framework)
+    return [Patch(framework, "__call__", _serving)]
 
 
-def django(module: ModuleType) -> list[Patch]:
-    return _patches(module.ASGIHandler)
-
-
-def _patches(application: Any) -> list[Patch]:
-    call = vars(application)["__call__"]
-
+def _serving(call: Function) -> Function:
     async def serve(self: Any, scope: Scope, receive: Receive, send: Send) -> Any:
         if scope["type"] not in {"http", "websocket"} or messages.is_merged(scope.get("flocktime")):
             return await call(self, scope, receive, send)
         headers, client = scope.get("headers", ()), scope.get("client")
-        if not isinstance(headers, list | tuple):  # ASGI allows an iterator, which the application still needs
-            headers = scope["headers"] = list(headers)
+        # ASGI allows iterators, which the application still needs. Falcon's test client passes them.
+        if not isinstance(headers, (list, tuple)):
+            headers = scope["headers"] = [tuple(pair) for pair in headers]
+        if client and not isinstance(client, (list, tuple)):
+            client = scope["client"] = tuple(client)
         received = messages.accept(
             messages.values_in(headers), client[0] if client else None, forwarded_in_pairs(headers)
         )
@@ -38,6 +38,8 @@ def _patches(application: Any) -> list[Patch]:
                     **message,
                     "headers": messages.with_timestamp(message.get("headers") or (), str.encode, received),
                 }
+                if message.get("status") == 500:
+                    outcome.set(response.get())
             await send(message)
 
         try:
@@ -45,4 +47,4 @@ def _patches(application: Any) -> list[Patch]:
         finally:
             messages.finish()
 
-    return [Patch(application, "__call__", serve)]
+    return serve

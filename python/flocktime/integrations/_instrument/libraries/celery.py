@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 from types import ModuleType
-from typing import Any
 
-from flocktime.integrations._instrument.patching import Patch
-from flocktime.integrations._shared import celery_results, celery_tasks, messages
+from flocktime.integrations._instrument.wrappers import Patch
+from flocktime.integrations._shared import celery_results, celery_tasks
 
 
 def signals(module: ModuleType) -> list[Patch]:
-    module.task_postrun.connect(_on_end)
     celery_tasks.connect_signals(module)
     return []
 
@@ -33,7 +31,3 @@ def rpc_backend(module: ModuleType) -> list[Patch]:
 def redis_backend(module: ModuleType) -> list[Patch]:
     celery_results.wrap_redis_backend(module.RedisBackend)
     return []
-
-
-def _on_end(**_: Any) -> None:
-    messages.finish()

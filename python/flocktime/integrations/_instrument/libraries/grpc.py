@@ -6,20 +6,22 @@ servers, and timestamp a failure before gRPC logs it.
 
 from __future__ import annotations
 
+import socket
 from collections.abc import Callable
 from contextlib import suppress
 from contextvars import ContextVar, copy_context
-from functools import lru_cache, partial
-from inspect import signature
+from functools import cache, lru_cache, partial
+from inspect import signature, unwrap
 from ipaddress import IPv6Address
+from threading import Thread
 from types import ModuleType
 from typing import Any, Final
 from urllib.parse import unquote
 from weakref import ref
 
 from flocktime import Timestamp
-from flocktime.integrations._instrument.patching import Patch, require
-from flocktime.integrations._shared import messages
+from flocktime.integrations._instrument.wrappers import Function, Patch, require
+from flocktime.integrations._shared import messages, own_hosts
 from flocktime.integrations._shared.callers import forwarded_in_pairs, text_of
 from flocktime.integrations._shared.grpc_calls import Intercepted, address_of_peer, answering
 from flocktime.integrations._shared.own_hosts import is_own_server
@@ -42,15 +44,12 @@ def client(module: ModuleType) -> list[Patch]:
         merge_if_ended(state)  # gRPC still holds the call's lock, so nobody has seen the end yet
         return callbacks
 
-    def starting(owner: Any, name: str) -> Patch:
-        start = getattr(owner, name)
-        position = list(signature(start).parameters).index("metadata") - 1
-        require(owner, "_target")
-
+    def stamping(position: int, start: Function) -> Function:
         def start_with_timestamp(self: Any, *args: Any, **kwargs: Any) -> Any:
             is_positional = len(args) > position
             metadata = _request_metadata(self._target, args[position] if is_positional else kwargs.get("metadata"))
             if metadata is None:
+                _check_skipped(self._target)
                 return start(self, *args, **kwargs)
             if is_positional:
                 args = (*args[:position], metadata, *args[position + 1 :])
@@ -64,10 +63,15 @@ def client(module: ModuleType) -> list[Patch]:
                     merge_if_ended(state)
             return call
 
-        return Patch(owner, name, start_with_timestamp)
+        return start_with_timestamp
+
+    def starting(owner: Any, name: str) -> Patch:
+        require(owner, "_target")
+        position = list(signature(unwrap(getattr(owner, name))).parameters).index("metadata") - 1
+        return Patch(owner, name, partial(stamping, position))
 
     return [
-        Patch(module, "_handle_event", handle_and_merge),
+        _replace(module, "_handle_event", handle_and_merge),
         starting(module._UnaryUnaryMultiCallable, "_blocking"),
         starting(module._UnaryUnaryMultiCallable, "future"),
         starting(module._StreamUnaryMultiCallable, "_blocking"),
@@ -100,31 +104,36 @@ def server(module: ModuleType) -> list[Patch]:
         return abort(state, *args, **kwargs)
 
     return [
-        Patch(module, "_find_method_handler", accept_and_find),
-        Patch(module, "_status", answer_with_status),
-        Patch(module, "_abort", answer_with_error),
+        _replace(module, "_find_method_handler", accept_and_find),
+        _replace(module, "_status", answer_with_status),
+        _replace(module, "_abort", answer_with_error),
     ]
 
 
 def async_client(module: ModuleType) -> list[Patch]:
     core = module.cygrpc
-    initialise = _checked(module.Call.__init__, "self", "cython_call", "metadata")
+    _checked(module.Call.__init__, "self", "cython_call", "metadata")
     require(core._AioCall, "_channel", "_status", "add_done_callback")
 
     def merge(reference: Callable[[], Any], target: bytes) -> None:
         if (call := reference()) is not None:
             _merge(call._cython_call._status.trailing_metadata(), target)
 
-    def start(self: Any, cython_call: Any, metadata: Any, *args: Any, **kwargs: Any) -> None:
-        target = getattr(cython_call._channel, "target", b"")
-        stamped = _request_metadata(target, metadata)
-        initialise(self, cython_call, metadata if stamped is None else stamped, *args, **kwargs)
-        if stamped is not None:
-            # gRPC cancels a call that its caller drops, so the callback must not hold the call.
-            cython_call.add_done_callback(partial(merge, ref(self), target))
+    def starting(initialise: Function) -> Function:
+        def start(self: Any, cython_call: Any, metadata: Any, *args: Any, **kwargs: Any) -> None:
+            target = getattr(cython_call._channel, "target", b"")
+            stamped = _request_metadata(target, metadata)
+            initialise(self, cython_call, metadata if stamped is None else stamped, *args, **kwargs)
+            if stamped is None:
+                _check_skipped(target)
+            else:
+                # gRPC cancels a call that its caller drops, so the callback must not hold the call.
+                cython_call.add_done_callback(partial(merge, ref(self), target))
+
+        return start
 
     if hasattr(core.AioChannel, "target"):
-        return [Patch(module.Call, "__init__", start)]
+        return [Patch(module.Call, "__init__", starting)]
 
     # In older versions, a channel hides its target, and only a subclass can have further attributes.
     subclass = type("AioChannel", (core.AioChannel,), {})
@@ -134,7 +143,7 @@ def async_client(module: ModuleType) -> list[Patch]:
         channel.target = target
         return channel
 
-    return [Patch(module.Call, "__init__", start), Patch(core, "AioChannel", channel_with_target)]
+    return [Patch(module.Call, "__init__", starting), _replace(core, "AioChannel", channel_with_target)]
 
 
 def async_server(module: ModuleType) -> list[Patch]:
@@ -170,15 +179,34 @@ def async_server(module: ModuleType) -> list[Patch]:
         return await fail(state, code, details, metadata, *args, **kwargs)
 
     return [
-        Patch(core, "_handle_exceptions", accept_and_serve),
-        Patch(core, "_find_method_handler", find_answering),
-        Patch(core, "_send_error_status_from_server", answer_with_error),
+        _replace(core, "_handle_exceptions", accept_and_serve),
+        _replace(core, "_find_method_handler", find_answering),
+        _replace(core, "_send_error_status_from_server", answer_with_error),
     ]
+
+
+def _replace(module: Any, name: str, replacement: Function) -> Patch:
+    """Return the patch for a function of a module, whose replacement calls the original already."""
+    return Patch(module, name, lambda _: replacement)
+
+
+def _check_skipped(target: bytes) -> None:
+    for host in _hosts(target):
+        if host in own_hosts.skipped:
+            _look_up(host)
+
+
+@cache
+def _look_up(host: str) -> None:
+    """gRPC does not tell a client the server's address, so resolve the name once more, without delaying the call."""
+    arguments = (host, lambda: socket.getaddrinfo(host, None)[0][4])
+    with suppress(RuntimeError):  # the interpreter is shutting down
+        Thread(target=own_hosts.check_skipped, args=arguments, name="flocktime-lookup", daemon=True).start()
 
 
 def _checked(function: Any, *parameters: str) -> Any:
     """Return a private function of gRPC, after checking that it still starts with these parameters."""
-    if tuple(signature(function).parameters)[: len(parameters)] != parameters:
+    if tuple(signature(unwrap(function)).parameters)[: len(parameters)] != parameters:
         raise TypeError(f"{function.__name__} has the unknown signature {signature(function)}")
     return function
 

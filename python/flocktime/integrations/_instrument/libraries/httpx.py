@@ -5,43 +5,61 @@ The transport gets a copy of the request, because a redirect would copy the head
 
 from __future__ import annotations
 
+from functools import partial
 from inspect import signature
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument.patching import Patch, require
-from flocktime.integrations._shared import messages
+from flocktime.integrations._instrument.wrappers import Function, Patch, require
+from flocktime.integrations._shared import messages, own_hosts
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.own_hosts import is_own_server
 
 
 def patches(module: ModuleType) -> list[Patch]:
-    handle, handle_async = module.HTTPTransport.handle_request, module.AsyncHTTPTransport.handle_async_request
+    wrapped = [
+        Patch(module.HTTPTransport, "handle_request", _exchanging),
+        Patch(module.AsyncHTTPTransport, "handle_async_request", _exchanging_async),
+    ]
     require(module.URL, "host")
     require(module.Headers, "copy", "get_list")
-    if "url" in signature(handle).parameters:
+    if "url" in signature(module.HTTPTransport.handle_request).parameters:
         raise TypeError("httpx 0.20 or newer is needed")
+    return wrapped
 
+
+def _exchanging(handle: Function) -> Function:
     def exchange(self: Any, request: Any) -> Any:
         host = request.url.host
-        if not is_own_server(host):
-            return handle(self, request)
-        response = handle(self, _with_timestamp(request))
-        messages.merge_response(response.headers.get_list(HEADER), host)
+        if is_own_server(host):
+            response = handle(self, _with_timestamp(request))
+            messages.merge_response(response.headers.get_list(HEADER), host)
+        else:
+            response = handle(self, request)
+            own_hosts.check_skipped(host, partial(_server_address, self, response))
         return response
 
-    async def exchange_async(self: Any, request: Any) -> Any:
+    return exchange
+
+
+def _exchanging_async(handle: Function) -> Function:
+    async def exchange(self: Any, request: Any) -> Any:
         host = request.url.host
-        if not is_own_server(host):
-            return await handle_async(self, request)
-        response = await handle_async(self, _with_timestamp(request))
-        messages.merge_response(response.headers.get_list(HEADER), host)
+        if is_own_server(host):
+            response = await handle(self, _with_timestamp(request))
+            messages.merge_response(response.headers.get_list(HEADER), host)
+        else:
+            response = await handle(self, request)
+            own_hosts.check_skipped(host, partial(_server_address, self, response))
         return response
 
-    return [
-        Patch(module.HTTPTransport, "handle_request", exchange),
-        Patch(module.AsyncHTTPTransport, "handle_async_request", exchange_async),
-    ]
+    return exchange
+
+
+def _server_address(transport: Any, response: Any) -> Any:
+    if hasattr(transport._pool, "_proxy_url") or getattr(transport._pool, "_proxy", None):
+        return None
+    return response.extensions["network_stream"].get_extra_info("server_addr")
 
 
 def _with_timestamp(request: Any) -> Any:

@@ -7,7 +7,7 @@ from __future__ import annotations
 
 from types import ModuleType
 
-from flocktime.integrations._instrument.patching import Patch
+from flocktime.integrations._instrument.wrappers import Patch
 
 
 def patches(_: ModuleType) -> list[Patch]:

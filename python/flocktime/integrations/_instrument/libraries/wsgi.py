@@ -1,4 +1,4 @@
-"""Flask, and Django under WSGI. The application's ``__call__`` is outside all its middleware and error handlers."""
+"""WSGI frameworks. The application's ``__call__`` is outside all its middleware and error handlers."""
 
 from __future__ import annotations
 
@@ -6,22 +6,18 @@ from collections.abc import Callable
 from types import ModuleType
 from typing import Any
 
-from flocktime.integrations._instrument.patching import Patch
-from flocktime.integrations._shared import messages
+from flocktime.integrations._instrument.wrappers import Function, Patch
+from flocktime.integrations._shared import messages, unconnected
 from flocktime.integrations._shared.callers import forwarded_in_environ
 
 
-def flask(module: ModuleType) -> list[Patch]:
-    return _patches(module.Flask)
+def application(module: ModuleType, class_name: str) -> list[Patch]:
+    framework = getattr(module, class_name)
+    unconnected.frameworks.add(framework)
+    return [Patch(framework, "__call__", _serving)]
 
 
-def django(module: ModuleType) -> list[Patch]:
-    return _patches(module.WSGIHandler)
-
-
-def _patches(application: Any) -> list[Patch]:
-    call = vars(application)["__call__"]
-
+def _serving(call: Function) -> Function:
     def serve(self: Any, environ: dict[str, Any], start_response: Callable[..., Any]) -> Any:
         if messages.is_merged(environ.get("flocktime.received")):
             return call(self, environ, start_response)
@@ -36,4 +32,4 @@ def _patches(application: Any) -> list[Patch]:
         finally:
             messages.finish()
 
-    return [Patch(application, "__call__", serve)]
+    return serve

@@ -1,0 +1,36 @@
+"""Quart, Litestar, Falcon, Connexion and Tornado follow the rules of ``test_http.py``."""
+
+from __future__ import annotations
+
+from contextlib import closing
+
+import falcon.asgi
+import falcon.testing
+import pytest
+from tornado.httpclient import HTTPClient
+
+from flocktime import Clock, instrument
+from tests.instrument import test_http
+from tests.instrument.web_servers import FURTHER_FRAMEWORKS
+
+
+def with_tornado(url):
+    with closing(HTTPClient()) as client:
+        return client.fetch(url, raise_error=False, request_timeout=60).code
+
+
+@pytest.mark.parametrize("framework", FURTHER_FRAMEWORKS)
+def test_order_and_strangers(web_server, framework) -> None:
+    """Requests and responses carry timestamps, but only for private callers."""
+    for client in (test_http.with_requests, with_tornado):
+        test_http.test_order(web_server, framework, client, "call")
+    test_http.test_strangers(web_server, framework, "call")
+
+
+@pytest.mark.parametrize("application", [falcon.App, falcon.asgi.App])
+def test_the_test_client_of_falcon(application) -> None:
+    """It tells the interfaces apart by their signatures, and passes iterators as headers and addresses."""
+    instrument(Clock())
+    sent = Clock().now().to_hex()
+    result = falcon.testing.simulate_get(application(), "/", headers={"flocktime": sent}, remote_addr="10.0.0.7")
+    assert result.status_code == 404 and result.headers["flocktime"] > sent

@@ -1,0 +1,103 @@
+"""A process that serves requests is connected, or says that it is not."""
+
+from __future__ import annotations
+
+import re
+import subprocess
+import sys
+from socket import create_server
+
+import pytest
+
+from tests.instrument.test_call import run
+from tests.instrument.test_http import with_urllib
+from tests.support import ROOT, environment
+
+APPLICATION = """
+import flask, flocktime
+from flocktime.integrations import asgi, headers, wsgi
+
+clock = flocktime.instrument()
+
+def on_request(): pass
+
+def wsgi_app(environ, start_response):
+    on_request()
+    start_response("200 OK", [])
+    return [b"paper"]
+
+async def asgi_app(scope, receive, send):
+    assert scope["type"] == "http"
+    on_request()
+    await send({"type": "http.response.start", "status": 200})
+    await send({"type": "http.response.body"})
+"""
+#: The arguments of Python for each server. None of them writes access lines with ``logging``.
+SERVERS = {
+    "gunicorn": ["-m", "gunicorn", "--bind", "fd://{fd}", "shop:wsgi_app"],
+    "uvicorn": ["-m", "uvicorn", "--fd", "{fd}", "--no-access-log", "shop:asgi_app"],
+    "hypercorn": ["-m", "hypercorn", "--bind", "fd://{fd}", "--workers", "0", "shop:asgi_app"],
+    "waitress": [
+        "-c",
+        "import shop, socket, waitress; waitress.serve(shop.wsgi_app, sockets=[socket.socket(fileno={fd})])",
+    ],
+}
+CONNECTED = {
+    "the advice": """
+wsgi_app = wsgi.FlocktimeMiddleware(wsgi_app, flocktime.instrument(), private_only=True)
+asgi_app = asgi.FlocktimeMiddleware(asgi_app, flocktime.instrument(), private_only=True)
+""",
+    "own middleware": "def on_request(): headers.extract(clock, {})",
+    "health checks in front of a framework": "behind = flask.Flask('shop')",
+}
+
+
+def warnings_of(server, folder, addition=""):
+    (folder / "shop.py").write_text(APPLICATION + addition)
+    with create_server(("127.0.0.1", 0)) as listener:
+        fd, url = listener.fileno(), f"http://127.0.0.1:{listener.getsockname()[1]}"
+        command = [sys.executable, *(word.format(fd=fd) for word in SERVERS[server])]
+        process = subprocess.Popen(
+            command, cwd=folder, pass_fds=[fd], env=environment(), stderr=subprocess.PIPE, text=True
+        )
+    try:
+        assert [with_urllib(url) for _ in range(3)] == [200] * 3
+    finally:
+        process.terminate()
+        log = process.communicate()[1]
+    return [line for line in log.splitlines() if line.startswith("flocktime:")]
+
+
+@pytest.mark.parametrize("server", SERVERS)
+def test_an_unknown_framework_causes_one_warning(server, tmp_path) -> None:
+    """It names the line to add, also if the process happens to import a known framework."""
+    (warning,) = warnings_of(server, tmp_path)
+    assert "FlocktimeMiddleware(app, flocktime.instrument(), private_only=True)" in warning
+
+
+@pytest.mark.parametrize("server", ["gunicorn", "uvicorn"])
+@pytest.mark.parametrize("addition", CONNECTED.values(), ids=CONNECTED)
+def test_a_connected_process_is_silent(server, addition, tmp_path) -> None:
+    """That holds even if no request has reached the framework yet."""
+    assert warnings_of(server, tmp_path, addition) == []
+
+
+def test_a_metrics_port_is_no_service() -> None:
+    """A batch job with Prometheus's exporter has nothing to connect."""
+    assert not run("""
+        import flocktime, prometheus_client, urllib.request
+        flocktime.instrument()
+        server, _ = prometheus_client.start_http_server(0, "127.0.0.1")
+        for _ in range(3):
+            urllib.request.urlopen(f"http://127.0.0.1:{server.server_port}").read()
+    """)
+
+
+def test_the_recipe_for_applications_that_cannot_be_edited(tmp_path) -> None:
+    """The guide's ``sitecustomize.py`` also reaches a subprocess."""
+    guide = (ROOT / "docs/guide/instrument.md").read_text()
+    (tmp_path / "sitecustomize.py").write_text(re.search(r"(?s)(# \S*sitecustomize.py\n.*?)```", guide)[1])
+    child = "import logging; logging.warning('low on paper')"
+    command = [sys.executable, "-c", f"import subprocess, sys; subprocess.run([sys.executable, '-c', {child!r}])"]
+    done = subprocess.run(command, env=environment() | {"PYTHONPATH": str(tmp_path)}, capture_output=True, text=True)
+    assert re.fullmatch(r"00000_\S+ WARNING:root:low on paper\n", done.stderr)
