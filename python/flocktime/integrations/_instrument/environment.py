@@ -13,6 +13,7 @@ from flocktime._common.log import logger
 from flocktime.flock._page_files import default_folder
 from flocktime.integrations._instrument.member import Candidate
 from flocktime.integrations._instrument.startup import wait_for_flock
+from flocktime.integrations._instrument.uwsgi import uwsgi_candidate
 from flocktime.integrations._instrument.variables import read_membership, read_wait_s
 
 
@@ -43,10 +44,10 @@ def clock_from_environment() -> tuple[Clock, str]:
         if clock.page is not None and clock.page.discipline == "waiting":  # a node has just started
             wait_for_flock(clock, page, wait_s)
         return clock, f"the host page {page}"
-    candidate = Candidate(clock, page, membership)
+    candidate = uwsgi_candidate(clock, page, membership) or Candidate(clock, page, membership)
     candidate.start()
     try:
-        wait_for_flock(clock, page, wait_s)
+        wait_for_flock(clock, page, wait_s, candidate.poll)
     except BaseException:  # after an interrupt, the next call creates another candidate
         candidate.stop()
         raise

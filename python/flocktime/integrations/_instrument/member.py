@@ -7,6 +7,7 @@ import atexit
 import os
 import socket
 import sys
+from collections.abc import Callable
 from pathlib import Path
 from typing import Any, Final
 
@@ -43,49 +44,65 @@ class Candidate:
         self._name = f"{clean(socket.gethostname())}/{clock.node:012x}"
         self._lock = MemberLock(page)
         self._is_stopped = False
+        self._reset()
 
     def start(self) -> None:
         """Start the background thread."""
-        self._start_thread(delay_s=0.0)
+        self._start_thread(self._run)
         os.register_at_fork(after_in_child=self._after_fork)
         atexit.register(self.stop)
 
+    def poll(self) -> None:
+        """Called repeatedly during the wait at startup, for a subclass that cannot take its turns in the background."""
+
     def stop(self) -> None:
         """Leave the flock, so that a successor need not wait five rounds."""
-        if not self._is_stopped:
+        # A child that was forked from C inherits this exit handler, but not the thread.
+        if not self._is_stopped and self._pid == os.getpid():
             self._is_stopped = True
-            self._stopping.release()
+            self._wake()
             self._finished.acquire(timeout=_LONGEST_TURN_S)
 
-    def _after_fork(self) -> None:
-        self._lock.release()  # this only closes the child's descriptor: the parent keeps its lock
-        if not self._is_stopped:
-            self._start_thread(_AFTER_FORK_S)
+    def _wake(self) -> None:
+        self._stopping.release()
 
-    def _start_thread(self, delay_s: float) -> None:
+    def _reset(self) -> None:
+        """Create the state that belongs to one process."""
+        self._lock.release()  # this only closes a child's descriptor: the parent keeps its lock
+        self._pid = os.getpid()
         self._flock: Flock | None = None
         self._reporter = Reporter(self._page)
         self._failure = ""
-        self._stopping, self._finished = _held_lock(), _held_lock()
+        self._stopping, self._finished = held_lock(), held_lock()
+
+    def _after_fork(self) -> None:
+        self._reset()
+        if not self._is_stopped:
+            self._start_thread(lambda: self._run(_AFTER_FORK_S))
+
+    def _start_thread(self, run: Callable[[], None]) -> None:
         try:
-            _unpatched("start_new_thread")(self._run, (delay_s,))
+            _unpatched("start_new_thread")(run, ())
         except RuntimeError as error:
             self._is_stopped = True
             self._warn(error)
 
-    def _run(self, delay_s: float) -> None:
+    def _run(self, delay_s: float = 0.0) -> None:
         try:
             while not self._stopping.acquire(timeout=delay_s):
                 delay_s = _TURN_S
-                try:
-                    self._turn()
-                except Exception as error:
-                    # A worker that has changed its user cannot open the lock, which is harmless beside a member.
-                    if self._flock is not None or not (self._has_publisher() or read_report(self._page)):
-                        self._warn(error)
+                self._try_turn()
         finally:
             self._resign()
             self._finished.release()
+
+    def _try_turn(self) -> None:
+        try:
+            self._turn()
+        except Exception as error:
+            # A worker that has changed its user cannot open the lock, which is harmless beside a member.
+            if self._flock is not None or not (self._has_publisher() or read_report(self._page)):
+                self._warn(error)
 
     def _turn(self) -> None:
         if not self._lock.acquire():
@@ -138,7 +155,8 @@ class Candidate:
             )
 
 
-def _held_lock() -> _thread.LockType:
+def held_lock() -> _thread.LockType:
+    """Return an acquired lock, which a real thread releases to wake another thread."""
     lock: _thread.LockType = _unpatched("allocate_lock")()
     lock.acquire()
     return lock

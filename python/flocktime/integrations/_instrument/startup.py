@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import time
+from collections.abc import Callable
 from contextlib import suppress
 from pathlib import Path
 from typing import Final
@@ -16,10 +17,11 @@ _POLL_S: Final = 0.05
 _FIRST_LEASE_S: Final = 3.0
 
 
-def wait_for_flock(clock: Clock, page: Path, wait_s: float) -> None:
+def wait_for_flock(clock: Clock, page: Path, wait_s: float, poll: Callable[[], None] = lambda: None) -> None:
     """Return once the host page has the flock's time, or any process has finished this wait since the machine started.
 
     ``clock.last`` cannot tell that, because a persistent host page has a latest timestamp after a reboot too.
+    ``poll`` is called after each pause.
     """
     opened = clock.page
     assert opened is not None
@@ -41,6 +43,7 @@ def wait_for_flock(clock: Clock, page: Path, wait_s: float) -> None:
             )
             break
         time.sleep(_POLL_S)
+        poll()
     with suppress(OSError):  # later processes then wait too
         replace_file(marker, this_start)
     if _has_flock_time(clock):
