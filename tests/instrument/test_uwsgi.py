@@ -40,7 +40,7 @@ def on_servers(tmp_path):
             server = stack.enter_context(closing(Uwsgi(os.environ[version], folder, options, **variables)))
             try:
                 check(server)
-                assert "_instrument/" not in server.log.read_text(), "a traceback"
+                assert "Traceback" not in server.log.read_text()
             except Exception as error:
                 error.add_note(f"{version} {options}\n{server.log.read_text()}")
                 raise
@@ -130,6 +130,23 @@ def test_a_reload(on_servers):
     # A debug build of the core aborts if uWSGI closes the member's socket. With safe-fd, exec closes it instead.
     options = "--master --max-requests=1 " + " ".join(f"--safe-fd={number}" for number in range(3, 32))
     on_servers(check, (OLD, options), (NEW, options))
+
+
+def test_workers_that_leave_the_host_without_a_member(on_servers):
+    """One warning names the setting that keeps the member in the master."""
+
+    def check(server):
+        first = server.ask()["pid"]
+        until(lambda: member(server) == first)
+        os.kill(first, signal.SIGSTOP)
+        until(lambda: Clock.open(server.page).page.discipline == "stale")
+        os.kill(first, signal.SIGKILL)
+        until(lambda: "Respawned uWSGI worker" in server.log.read_text())
+        assert server.ask()["pid"] != first
+        assert server.log.read_text().count("Set py-call-uwsgi-fork-hooks = true") == 1
+
+    impatient = "from flocktime.integrations._instrument import uwsgi; uwsgi._VACANT_S = 0"
+    on_servers(check, (NEW, "--master"), sitecustomize=impatient)
 
 
 def test_a_host_page_alone(on_servers):

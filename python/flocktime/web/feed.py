@@ -6,9 +6,7 @@ Resuming after a lost connection therefore works like any other read, and a slow
 
 from __future__ import annotations
 
-import os
 import signal
-import threading
 import time
 from bisect import bisect_right
 from collections import OrderedDict
@@ -20,6 +18,7 @@ from typing import Any, ClassVar, Final, NamedTuple
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import integer
 from flocktime._common.errors import error_line, short_repr
+from flocktime._common.fork_lock import fork_safe_lock
 from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
 from flocktime.events.waiting import wake_task
@@ -57,9 +56,7 @@ WARNING_S: Final = 60.0
 
 
 #: For all feeds. A signal handler may fork while its thread holds the lock.
-_lock: Final = threading.RLock()
-if hasattr(os, "register_at_fork"):  # a forked child must not inherit a locked lock
-    os.register_at_fork(before=_lock.acquire, after_in_parent=_lock.release, after_in_child=_lock.release)
+_lock: Final = fork_safe_lock()
 
 
 class _Unsendable(NamedTuple):

@@ -22,11 +22,14 @@ from typing import Any, Final
 
 from flocktime import Clock
 from flocktime._common.log import logger
+from flocktime.flock._page_files import read_report
 from flocktime.integrations._instrument.member import Candidate, held_lock
 from flocktime.integrations._instrument.variables import Membership
 
 #: The master has forked its first workers by then, and is between two of its checks for dead workers, which are a second apart.
 _HANDOVER_S: Final = 2.5
+#: A host page follows the time of its last member for twice as long.
+_VACANT_S: Final = 30.0
 
 
 def uwsgi_candidate(clock: Clock, page: Path, membership: Membership) -> Candidate | None:
@@ -53,6 +56,8 @@ class _PreforkCandidate(Candidate):
         #: Any worker can write to this descriptor, which wakes the thread of the first process.
         self._wakeup = os.eventfd(0)
         self._is_waiting = held_lock()
+        #: Only one worker can read from this descriptor, so only that worker warns.
+        self._warning = os.eventfd(1, os.EFD_CLOEXEC | os.EFD_NONBLOCK)
 
     def start(self) -> None:
         self._start_thread(self._run_in_first_process)
@@ -100,7 +105,20 @@ class _PreforkCandidate(Candidate):
             self._wake_first_process()
         if not is_first_process and self._uwsgi.has_threads:
             self._reset()
+            self._check_vacancy()
             self._start_thread(self._run_in_worker)
+
+    def _check_vacancy(self) -> None:
+        """Warn once if the workers have left the host without a member."""
+        if _forks_safely(self._uwsgi) or self._has_publisher() or read_report(self._page, _VACANT_S):
+            return
+        with suppress(OSError):
+            os.eventfd_read(self._warning)
+            logger().warning(
+                "this host has had no flock member for %g s, because uWSGI's workers end too soon (see max-requests and idle). "
+                "Set py-call-uwsgi-fork-hooks = true in uWSGI's configuration, so that the master is the member",
+                _VACANT_S,
+            )
 
     def _run_in_first_process(self) -> None:
         self._is_waiting.release()

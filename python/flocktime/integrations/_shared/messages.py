@@ -142,7 +142,7 @@ def with_timestamp(
 
 def _merge(values: Sequence[object], sender: str | None, takes_epochs: bool) -> Received | None:
     try:
-        received = receive(clock, None, [(HEADER, value) for value in values], sender, takes_epochs=takes_epochs)
+        received = receive(clock, None, [(HEADER, value) for value in values], sender, takes_epochs)
     except ClockError as error:
         _report(error)
         return None

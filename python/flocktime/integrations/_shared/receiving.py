@@ -91,14 +91,20 @@ class Received:
             return None, None
 
 
-def receive(clock: Clock, flock: Flock | None, headers: Any, sender: str | None, *, takes_epochs: bool) -> Received:
+def receive(clock: Clock, flock: Flock | None, headers: Any, sender: str | None, takes_epochs: bool = True) -> Received:
     """``extract`` for the integrations. Without ``takes_epochs``, only a signed header can bring a later epoch."""
     sent, signed = read_ordinary(headers) or read_headers(headers)
     if flock is not None and signed is not None:
         received = _receive_signed(clock, flock, sent, signed, takes_epochs=takes_epochs)
-    elif isinstance(sent, Timestamp):  # this is the usual case of ``receive_plain``, inline for speed
-        timestamp, outcome, error = _merge(clock, sent, trusted=False, takes_epochs=takes_epochs)
-        received = new_frozen(Received, (timestamp, sent, outcome, error, None, None))
+    elif type(sent) is Timestamp and not sent.epoch:
+        # This is the usual case of ``receive_plain``, inline for speed. Epoch 0 needs none of the rules in ``_merge``.
+        try:
+            timestamp = clock.update(sent)
+        except TimestampRefused as error:
+            received = Received(clock._now_on_the_side(), sent, "refused", error.with_traceback(None))
+        else:
+            outcome = "adopted" if timestamp > sent else "refused"
+            received = new_frozen(Received, (timestamp, sent, outcome, None, None, None))
     else:
         received = receive_plain(clock, sent, None, takes_epochs=takes_epochs)
     if counted.get() is not None and is_counted(received):
@@ -114,7 +120,7 @@ def receive(clock: Clock, flock: Flock | None, headers: Any, sender: str | None,
 def receive_response(clock: Clock | Flock, headers: Any, *, sender: str | None = None) -> Received:
     """``extract`` for a client. A response does not show that the process's own server is connected."""
     own_clock, flock = clock_and_flock(clock)
-    return receive(own_clock, flock, headers, sender, takes_epochs=True)
+    return receive(own_clock, flock, headers, sender)
 
 
 def receive_plain(

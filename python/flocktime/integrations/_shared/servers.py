@@ -70,7 +70,7 @@ def accept_request(
         if forwarded is not None:
             return extract_private(clock, headers, sender, forwarded)
         own_clock, flock = clock_and_flock(clock)
-        return receive(own_clock, flock, headers, sender, takes_epochs=True)
+        return receive(own_clock, flock, headers, sender)
     except (LeaseExpired, NotReady) as error:
         report_unavailable(error, requests, status)
         return None

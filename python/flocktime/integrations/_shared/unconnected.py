@@ -38,7 +38,10 @@ def has_uwsgi_answered() -> bool:
     uwsgi = sys.modules["uwsgi"]
     if not hasattr(uwsgi, "request_id") or not uwsgi.worker_id():
         return False
-    count: int = uwsgi.request_id()
+    try:
+        count: int = uwsgi.request_id()
+    except SystemError:  # this thread handles no requests
+        return False
     return _first_counts.setdefault(os.getpid(), count) != count
 
 

@@ -92,7 +92,7 @@ class FlocktimeMiddleware:
             if self._private_only:
                 received = extract_private(flock or clock, headers, sender, forwarded_in_pairs(scope["headers"]))
             else:
-                received = receiving.receive(clock, flock, headers, sender, takes_epochs=True)
+                received = receiving.receive(clock, flock, headers, sender)
         except (LeaseExpired, NotReady) as error:
             report_unavailable(error)
             await _refuse(scope, send)
