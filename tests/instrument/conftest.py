@@ -26,6 +26,7 @@ def _fresh_settings(monkeypatch):
     own_hosts._is_own.cache_clear()
     own_hosts.skipped.clear()
     own_hosts._reported.clear()
+    own_hosts.trusting.clear()
 
 
 @pytest.fixture(scope="session")

@@ -135,6 +135,14 @@ def test_callers_in_a_claimed_network(caplog) -> None:
     assert caplog.text.count("public address 2600::1") == 1
 
 
+def test_the_advice_for_a_forwarded_address_ends_its_warning(caplog) -> None:
+    """The explicit middleware merges the timestamp, although the patch outside it has ignored the caller."""
+    app, clock = Flask("shop"), instrument(Clock())
+    app.wsgi_app = wsgi.FlocktimeMiddleware(app.wsgi_app, clock)
+    app.test_client().get("/", headers={"flocktime": Clock().now().to_hex(), "x-forwarded-for": "2600::1"})
+    assert counters(clock)["adopted"] == 1 and "public address" not in caplog.text
+
+
 def test_middleware_around_the_application_counts_nothing_twice() -> None:
     """The explicit layer sees the request first."""
     from werkzeug.test import Client

@@ -17,10 +17,11 @@ import grpc
 import pytest
 
 from flocktime import Timestamp, instrument
-from flocktime.integrations._instrument.libraries.grpc import _accept, _request_metadata
+from flocktime.integrations._instrument.libraries.grpc import _accept, _check_skipped, _request_metadata
 from flocktime.integrations.grpc import ClientInterceptor, ServerInterceptor, async_client_interceptors
 from tests.instrument.clocks import SKEW_US, START_US, counted, failing, standing
 from tests.instrument.grpc_servers import KINDS, service, stream, unary
+from tests.instrument.test_neighbours import wait_for_notices
 from tests.support import environment
 
 TIMEOUT_S = 120
@@ -272,3 +273,14 @@ assert "flocktime" in dict(stub.with_call(b"")[1].trailing_metadata())
 assert not instrumented()["failed"]
 """
     subprocess.run([sys.executable, "-P", "-c", program], env=environment(), check=True, timeout=TIMEOUT_S)
+
+
+def test_a_skipped_name_with_a_private_address(monkeypatch, capsys):
+    """The name is resolved once, and causes one warning. No call is made here, and no resolver is asked."""
+    monkeypatch.setattr("socket.getaddrinfo", lambda *_: [(0, 0, 0, "", ("10.0.0.7", 0))])
+    instrument(standing())
+    for _ in range(2):
+        assert _request_metadata(b"stock.default:50051", None) is None
+        _check_skipped(b"stock.default:50051")
+    wait_for_notices()
+    assert capsys.readouterr().err.count("instrument(hosts=['stock.default'])") == 1

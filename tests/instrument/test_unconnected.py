@@ -93,6 +93,20 @@ def test_a_metrics_port_is_no_service() -> None:
     """)
 
 
+@pytest.mark.parametrize(("sender", "warnings"), [("flocktime.instrument()", 0), ("flocktime.Clock(epoch=1)", 1)])
+def test_a_quiet_server_of_the_standard_library(sender, warnings) -> None:
+    """Without access lines, it warns as soon as it misses the timestamp of another clock."""
+    log = run(f"""
+        import flocktime, threading, requests, wsgiref.simple_server as simple
+        flocktime.instrument()
+        simple.WSGIRequestHandler.log_message = lambda *_: None
+        server = simple.make_server("127.0.0.1", 0, simple.demo_app)
+        threading.Thread(target=server.handle_request).start()
+        requests.get("http://127.0.0.1:%d" % server.server_port, headers=dict(flocktime={sender}.now().to_hex()))
+    """)
+    assert log.count("does not know its framework") == warnings
+
+
 def test_the_recipe_for_applications_that_cannot_be_edited(tmp_path) -> None:
     """The guide's ``sitecustomize.py`` also reaches a subprocess."""
     guide = (ROOT / "docs/guide/instrument.md").read_text()

@@ -13,7 +13,7 @@ from functools import cache, wraps
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError
-from flocktime.integrations._shared import messages
+from flocktime.integrations._shared import messages, unconnected
 from flocktime.integrations._shared.carriers import HEADER, clock_and_flock, read_headers
 from flocktime.integrations._shared.context import outcome
 from flocktime.integrations._shared.receiving import receive_plain
@@ -65,6 +65,7 @@ def wrap_task(task: Any) -> None:
 
     @wraps(start_strategy)
     def start_merging_strategy(*args: Any, **kwargs: Any) -> Callable[..., Any]:
+        unconnected.is_connected = True  # this is a worker, whose HTTP port serves only health checks
         handle = start_strategy(*args, **kwargs)
 
         def merge_and_handle(message: Any, *args: Any, **kwargs: Any) -> Any:
@@ -103,7 +104,8 @@ def _on_start(task: Any, **_: Any) -> None:
         if request.headers and _RECEIVED in request.headers:  # Celery takes each unknown key for a header
             request.headers = {name: value for name, value in request.headers.items() if name != _RECEIVED} or None
     if is_implicit():
-        messages.accept(_values(request.headers), str(request.origin or ""))
+        # ddtrace replaces the headers of a task, but Celery also keeps each header as an attribute.
+        messages.accept(_values(request.headers) or _values(vars(request)), str(request.origin or ""))
     if explicit is not None:
         extract(explicit, request.headers, sender=request.origin)
 

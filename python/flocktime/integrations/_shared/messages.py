@@ -18,7 +18,7 @@ from flocktime.integrations._shared import notices, unconnected
 from flocktime.integrations._shared.callers import text_of
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted
-from flocktime.integrations._shared.own_hosts import is_own_caller
+from flocktime.integrations._shared.own_hosts import stranger, warn_of_stranger
 from flocktime.integrations._shared.receiving import Received, receive
 from flocktime.integrations._shared.sending import issue
 
@@ -87,17 +87,24 @@ def accept(values: Sequence[object], sender: str | None, forwarded: Iterable[str
         sender: the caller's address.
         forwarded: the values of the headers in which proxies list earlier callers.
     """
-    if not _is_announced:
+    if not _is_announced and not is_own(values):
         announce(is_last_chance=True)
     unconnected.is_connected = True
     if response.get() is not None:
         response.set(None)  # the previous request of this thread had no access line
-    if values and not is_own_caller(sender, forwarded):
+    if values and (address := stranger(sender, forwarded)) is not None:
+        if not is_own(values):
+            warn_of_stranger(address)
         ignored.set(tuple(map(text_of, values)))
         untrusted.extend(_parsed(values))
         return None
     received = _merge(values, sender, takes_epochs=False)
     return received if values else None
+
+
+def is_own(values: Sequence[object]) -> bool:
+    """Whether a request comes from this clock, as in a test. It loses no order, so there is nothing to report."""
+    return any(timestamp.node == clock.node for timestamp in _parsed(values))
 
 
 def finish() -> None:

@@ -11,7 +11,7 @@ from typing import Any, Final
 
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
-from flocktime.integrations._shared.callers import Network, address_of, public_caller
+from flocktime.integrations._shared.callers import Address, Network, address_of, public_caller, trusting
 from flocktime.integrations._shared.notices import report_from_client
 
 _INTERNAL_SUFFIXES: Final = (".internal", ".local", ".localhost", ".svc")
@@ -75,17 +75,20 @@ def check_skipped(host: str, peer: Callable[[], Any]) -> None:
         )
 
 
-def is_own_caller(sender: str | None, forwarded: Iterable[str]) -> bool:
-    """Whether the timestamp of a request may be merged. Otherwise this logs a warning, at most once per hour."""
-    address = public_caller(sender, forwarded, _networks)
-    if address is not None and is_due("public callers"):
+def stranger(sender: str | None, forwarded: Iterable[str]) -> Address | None:
+    """Return the public address because of which the timestamp of a request must be ignored, or ``None``."""
+    return public_caller(sender, forwarded, _networks)
+
+
+def warn_of_stranger(address: Address) -> None:
+    """Log a warning, at most once per hour, unless the program has followed its advice."""
+    if not trusting and is_due("public callers"):
         logger().warning(
             "ignored the timestamp of a request from the public address %s, so events may be out of order. If that address is "
             "yours, pass its network in instrument(hosts=[...]). If one of your services forwards its caller's address, add the "
             "explicit middleware here",
             clean(str(address)),
         )
-    return address is None
 
 
 def _parsed(host: object) -> str | Network:

@@ -27,9 +27,9 @@ def check() -> None:
     if not _has_application():
         report(
             "this process serves requests, but instrument() does not know its framework, so events may be out of order. "
-            "Wrap your application: app = FlocktimeMiddleware(app, flocktime.instrument(), private_only=True). "
+            "Wrap your WSGI or ASGI application: app = FlocktimeMiddleware(app, flocktime.instrument(), private_only=True). "
             "Import that class from flocktime.integrations.wsgi or flocktime.integrations.asgi. "
-            "For other servers, see docs/guide/instrument.md#other-frameworks"
+            "For other servers, such as Sanic and http.server, see docs/guide/instrument.md#other-frameworks"
         )
 
 

@@ -5,16 +5,16 @@ from __future__ import annotations
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import TYPE_CHECKING, Any, Final
 
-from flocktime import BACKEND, LeaseExpired, NotReady
+from flocktime import LeaseExpired, NotReady
 from flocktime._backend import remove_ordinary
 from flocktime.integrations._shared import receiving, unconnected
-from flocktime.integrations._shared.callers import forwarded_in_pairs
+from flocktime.integrations._shared.callers import forwarded_in_pairs, trusting
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations._shared.context import outcome
-from flocktime.integrations._shared.sending import count_sent, issue
+from flocktime.integrations._shared.sending import issue
 from flocktime.integrations._shared.servers import UNAVAILABLE, check_interface, extract_private, report_unavailable
 from flocktime.integrations.asgi._starlette import cover_error_response
-from flocktime.integrations.headers import FLOCK_HEADER, HEADER, MAX_HEADERS, Received
+from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received
 
 if TYPE_CHECKING:
     from flocktime import Clock, Flock
@@ -76,23 +76,28 @@ class FlocktimeMiddleware:
         self._own = None if clock is None else clock_and_flock(clock)
         check_interface(app, "asgi")
         unconnected.is_connected = True
+        if not private_only:
+            trusting[id(self)] = self
         self._app = app
         self._on_receive = on_receive
         self._private_only = private_only
 
-    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
+    async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:  # noqa: PLR0915  # calls cost time
         if scope["type"] not in {"http", "websocket"}:
             await self._app(scope, receive, send)
             return
         clock, flock = self._own or clock_and_flock(_flock_of_lifespan(scope))
-        headers = _to_search(scope["headers"])
+        own = []
+        for pair in scope["headers"]:
+            if pair[0] in _NAMES:  # in ASGI, names are in lower case
+                own.append(pair)
         client = scope.get("client")
         sender = client[0] if client else None
         try:
             if self._private_only:
-                received = extract_private(flock or clock, headers, sender, forwarded_in_pairs(scope["headers"]))
+                received = extract_private(flock or clock, own, sender, forwarded_in_pairs(scope["headers"]))
             else:
-                received = receiving.receive(clock, flock, headers, sender)
+                received = receiving.receive(clock, flock, own, sender)
         except (LeaseExpired, NotReady) as error:
             report_unavailable(error)
             await _refuse(scope, send)
@@ -112,9 +117,10 @@ class FlocktimeMiddleware:
                     headers = [pair for pair in headers if pair[0].lower() not in _NAMES]
                 timestamp, signed = issue(clock, flock, None, received)
                 headers.append((_HEADER, timestamp.to_hex().encode()))
-                count_sent(clock, signed)
+                clock._count("injected")  # this is ``count_sent``, inline for speed
                 if signed is not None:
                     headers.append((_FLOCK_HEADER, signed.encode()))
+                    clock._count("flock_injected")
                 message = {**message}
                 message["headers"] = headers
                 if message.get("status") == 500:
@@ -135,13 +141,6 @@ class FlocktimeMiddleware:
                 scope.pop("flocktime", None)
             else:
                 scope["flocktime"] = outer
-
-
-def _to_search(headers: Any) -> Any:
-    """Return the headers in which to look for ours. The server has accepted their number, so ``MAX_HEADERS`` must not apply."""
-    if BACKEND == "compiled" and type(headers) is list and len(headers) <= MAX_HEADERS:
-        return headers  # the core searches them faster than Python filters them
-    return [pair for pair in headers if pair[0] in _NAMES]  # in ASGI, names are in lower case
 
 
 async def _refuse(scope: Scope, send: Send) -> None:

@@ -55,7 +55,7 @@ WATCHED: Final = {
     "daphne.server": "servers:watch Server log_action",
     "gevent.pywsgi": "servers:watch WSGIHandler start_response",
     "gunicorn.http.wsgi": "servers:watch Response start_response",
-    "http.server": "servers:watch BaseHTTPRequestHandler log_message",
+    "http.server": "servers:http_server",
     "hypercorn.logging": "servers:watch Logger access",
     "sanic.http.http1": "servers:watch Http respond",
     "tornado.curl_httpclient": "tornado:curl_client",
@@ -63,4 +63,5 @@ WATCHED: Final = {
     "uvicorn.protocols.http.httptools_impl": "servers:watch HttpToolsProtocol on_response_complete",
     "waitress.task": "servers:watch Task build_response_header",
     "werkzeug.serving": "servers:watch WSGIRequestHandler log_request",
+    "wsgiref.handlers": "servers:wsgiref",
 }
