@@ -79,15 +79,18 @@ def _header(existing: Iterable[object], reply_to: Received | None) -> str | None
     return (max(own, *timestamps) if timestamps else own).to_hex()
 
 
-def accept(values: Sequence[object], sender: str | None, forwarded: Iterable[str] = ()) -> Received | None:
+def accept(
+    values: Sequence[object], sender: str | None, forwarded: Iterable[str] = (), announces: bool = True
+) -> Received | None:
     """Merge the header of a request. Returns ``None`` unless the response gets a timestamp. Call ``finish`` after the request.
 
     Args:
         values: the values of the header, usually one or none.
         sender: the caller's address.
         forwarded: the values of the headers in which proxies list earlier callers.
+        announces: whether the first request logs the line of ``announce``. Tornado's tests reject unexpected lines.
     """
-    if not _is_announced and not is_own(values):
+    if announces and not _is_announced:
         announce(is_last_chance=True)
     unconnected.is_connected = True
     if response.get() is not None:

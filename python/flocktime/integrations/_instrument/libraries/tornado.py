@@ -71,7 +71,8 @@ class _Merging:
         if not connection.is_client:
             messages.finish()  # one task reads all requests of a socket
             caller = getattr(connection.context, "remote_ip", None)
-            connection._flocktime_received = messages.accept(values, caller, forwarded_in_pairs(headers.get_all()))
+            forwarded = forwarded_in_pairs(headers.get_all())
+            connection._flocktime_received = messages.accept(values, caller, forwarded, announces=False)
         elif hasattr(connection, "_flocktime_server") and start_line.code != 100:
             messages.merge_response(values, connection._flocktime_server)
         return self._delegate.headers_received(start_line, headers)
