@@ -1,6 +1,6 @@
 """Flocks and plain clocks on random histories of deploys, partitions, paused machines and wrong OS clocks.
 
-``--first SEED --count 1`` replays one history.
+``--first SEED --count 1`` replays one history. ``--containers 1`` puts several members on each host.
 
 Takes 6 min.
 """
@@ -17,13 +17,15 @@ from tests.campaigns.common.figures import Table
 from tests.simulation.histories import History, run
 
 
-def measure(count: int, first: int) -> Table:
+def measure(count: int, first: int, containers: int) -> Table:
     """Run the histories with the seeds from ``first`` on."""
-    histories = [History(seed) for seed in range(first, first + count)]
+    histories = [History(seed, containers=bool(containers)) for seed in range(first, first + count)]
     with ProcessPoolExecutor() as pool:
         flocks = list(pool.map(run, histories))
         plain = list(pool.map(partial(run, steer=False), histories))
-    table = Table("histories", "fifteen minutes after the last fault", {"count": count, "first": first})
+    table = Table(
+        "histories", "fifteen minutes after the last fault", {"count": count, "first": first, "containers": containers}
+    )
     for name, results in (("flock", flocks), ("plain clocks", plain)):
         table.add(f"{name}: histories that fail", sum(bool(result.problems) for result in results))
         table.add(f"{name}: messages refused", sum(result.refused for result in results))
@@ -49,4 +51,4 @@ def measure(count: int, first: int) -> Table:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Measure and print."""
-    return command.run("simulation.histories", __doc__, measure, arguments, count=1000, first=1)
+    return command.run("simulation.histories", __doc__, measure, arguments, count=1000, first=1, containers=0)

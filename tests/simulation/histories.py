@@ -8,6 +8,7 @@ from __future__ import annotations
 
 import math
 from dataclasses import dataclass
+from itertools import accumulate, pairwise
 from random import Random
 from typing import Any
 
@@ -20,20 +21,29 @@ AGREE_US = 10_000
 NEAR_US = 256_000
 ROUTINE = ("deploy", "scale", "partition", "pause_process")
 TROUBLE = ("pause_machines", "bad_server", "wrong_host")
+IN_CONTAINERS = ("replace_pods", "wrong_host_arrives")
 
 
 class History:
-    """A flock of 2 to 16 members, and up to four events that may overlap. The seed determines everything."""
+    """A flock of 2 to 16 members, and up to four events that may overlap. The seed determines everything.
 
-    def __init__(self, seed: int) -> None:
+    With ``containers``, it has two to five hosts with several members each, and all members of a host may start together.
+    """
+
+    def __init__(self, seed: int, *, containers: bool = False) -> None:
         self.seed = seed
         self._random = random = Random(seed)
-        self.nodes = random.choice([2, 2, 3, 3, 3, 4, 4, 5, 6, 8, random.randint(7, 16)])
-        self._on_one_host = random.choice([1, 1, 1, random.randint(1, self.nodes - 1)])
-        self._hosts = [list(range(self._on_one_host)), *([each] for each in range(self._on_one_host, self.nodes))]
+        if containers:
+            sizes = [random.randint(2, 7), *random.choices([1, 1, 2, 2, 3], k=random.randint(1, 4))]
+        else:
+            nodes = random.choice([2, 2, 3, 3, 3, 4, 4, 5, 6, 8, random.randint(7, 16)])
+            on_one_host = random.choice([1, 1, 1, random.randint(1, nodes - 1)])
+            sizes = [on_one_host, *[1] * (nodes - on_one_host)]
+        self.nodes = sum(sizes)
+        self._hosts = [list(range(first, end)) for first, end in pairwise(accumulate(sizes, initial=0))]
         self._faults: list[dict[str, Any]] = []
         self._partitions: list[dict[str, Any]] = []
-        self.events = random.choices(ROUTINE + TROUBLE, k=random.randint(1, 4))
+        self.events = random.choices(ROUTINE + TROUBLE + (IN_CONTAINERS if containers else ()), k=random.randint(1, 4))
         at_s = self._duration(30, 2000)
         for event in self.events:
             getattr(self, f"_{event}")(at_s)
@@ -44,7 +54,7 @@ class History:
 
     @property
     def is_routine(self) -> bool:
-        return set(self.events) <= set(ROUTINE)
+        return set(self.events) <= {*ROUTINE, "replace_pods"}
 
     def scenario(self, *, steer: bool = True) -> dict[str, Any]:
         """The input of the simulator. Without ``steer``, members have plain clocks."""
@@ -52,7 +62,8 @@ class History:
             "nodes": self.nodes,
             "seconds": math.ceil(max(each["to_s"] for each in self._faults + self._partitions)) + RECOVERY_S,
             "sample_every_s": 10,
-            "clocks": {"kept_right": True, "on_one_host": self._on_one_host},
+            "clocks": {"kept_right": True},
+            "hosts": [len(host) for host in self._hosts],
             "gossip": {"steer": steer, "signed": False},
             "faults": self._faults,
             "partitions": self._partitions,
@@ -92,6 +103,14 @@ class History:
 
     def _wrong_host(self, at_s: float) -> None:
         self._add(self._of_hosts(1), at_s, self._duration(10, 900), self._shift(600))
+
+    def _replace_pods(self, at_s: float) -> None:
+        self._add(self._of_hosts(1), at_s, self._duration(1, 120), "restart")
+
+    def _wrong_host_arrives(self, at_s: float) -> None:
+        members, down_s = self._of_hosts(1), self._duration(5, 120)
+        self._add(members, at_s, down_s, "restart")
+        self._add(members, at_s, down_s + self._duration(10, 900), self._shift(600))
 
     def _boot_before_ntp(self) -> None:
         kind = self._shift(300)

@@ -9,7 +9,7 @@ use crate::clocks::{OsClock, OsError, Oscillator, Polls};
 use crate::environment::Environment;
 use crate::outcome::Condition;
 use crate::random::{Purpose, Seeds, Stream};
-use crate::scenario::Clocks;
+use crate::scenario::Scenario;
 
 const PORT: u16 = 4747;
 /// The bits of an IP address that hold the place.
@@ -86,9 +86,10 @@ pub(crate) struct Computer {
 }
 
 impl Computer {
-    pub(crate) fn new(place: u32, generation: u32, true_ns: i64, clocks: &Clocks, seeds: Seeds) -> Self {
+    pub(crate) fn new(place: u32, generation: u32, true_ns: i64, scenario: &Scenario, seeds: Seeds) -> Self {
         let object = [place.into(), generation.into(), 0];
-        let host = if place < clocks.on_one_host { [0; 3] } else { object };
+        let host = scenario.shared_host(place).map_or(object, |first| [first.into(), 0, 0]);
+        let clocks = &scenario.clocks;
         let mut random = seeds.stream(Purpose::Oscillator, host);
         let rate =
             (clocks.rate_mean_ppm + random.normal(clocks.rate_sd_ppm)).clamp(-clocks.rate_max_ppm, clocks.rate_max_ppm);
@@ -128,8 +129,8 @@ impl Computer {
 
     /// Another computer at the same place, with a new address. Messages and timers of the old one are void. It has the same time
     /// server, and so the same error of the OS clock.
-    pub(crate) fn replace(&mut self, true_ns: i64, clocks: &Clocks, seeds: Seeds) {
-        let new = Self::new(self.place, self.generation.wrapping_add(1), true_ns, clocks, seeds);
+    pub(crate) fn replace(&mut self, true_ns: i64, scenario: &Scenario, seeds: Seeds) {
+        let new = Self::new(self.place, self.generation.wrapping_add(1), true_ns, scenario, seeds);
         *self = Self { timer: (i64::MAX, self.timer.1), starts: self.starts, os_error: self.os_error, ..new };
     }
 

@@ -64,7 +64,7 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(f64) -> bool
 impl<'a> Engine<'a> {
     fn new(scenario: &'a Scenario, seed: u64) -> Self {
         let seeds = Seeds(seed);
-        let computer = |place| Computer::new(place, 0, 0, &scenario.clocks, seeds);
+        let computer = |place| Computer::new(place, 0, 0, scenario, seeds);
         let mut computers: Vec<Computer> = (0..scenario.nodes).map(computer).collect();
         for fault in &scenario.faults {
             for member in fault.members.members(scenario.nodes) {

@@ -24,6 +24,9 @@ pub struct Scenario {
     /// Each member starts at a random instant within this time.
     #[serde(default = "one")]
     pub(crate) boot_within_s: f64,
+    /// How many members run on each of the first hosts, and share its oscillator and OS clock. All others have a host each.
+    #[serde(default)]
+    pub(crate) hosts: Vec<u32>,
     #[serde(default)]
     pub(crate) clocks: Clocks,
     #[serde(default)]
@@ -41,6 +44,20 @@ pub struct Scenario {
     /// Simulates only the correction step, in rounds, instead of machines and a network.
     #[serde(default)]
     pub(crate) synchronous: Option<Synchronous>,
+}
+
+impl Scenario {
+    /// The first member of this member's host, or `None` if the member has a host of its own.
+    pub(crate) fn shared_host(&self, place: u32) -> Option<u32> {
+        let mut first = 0;
+        for &members in &self.hosts {
+            if place < first + members {
+                return Some(first);
+            }
+            first += members;
+        }
+        (place < self.clocks.on_one_host).then_some(0)
+    }
 }
 
 const fn one() -> f64 {

@@ -88,7 +88,7 @@ def accept(
         values: the values of the header, usually one or none.
         sender: the caller's address.
         forwarded: the values of the headers in which proxies list earlier callers.
-        announces: whether the first request logs the line of ``announce``. Tornado's tests reject unexpected lines.
+        announces: whether the first request logs the line of ``announce``. Tornado's tests reject any line.
     """
     if announces and not _is_announced:
         announce(is_last_chance=True)

@@ -98,7 +98,7 @@ impl Engine<'_> {
         self.seeds.stream(Purpose::Churn, [count.into(), 0, 0]).shuffle_front(&mut members, replaced);
         members.truncate(replaced);
         for &at in &members {
-            self.computers[at as usize].replace(self.now_ns, &self.scenario.clocks, self.seeds);
+            self.computers[at as usize].replace(self.now_ns, self.scenario, self.seeds);
         }
         for &at in &members {
             self.boot(at, false);

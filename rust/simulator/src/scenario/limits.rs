@@ -45,7 +45,7 @@ fn within(field: &str, value: f64, (least, most): (f64, f64)) -> Result<(), Stri
 }
 
 fn is_list(field: &str) -> bool {
-    [".partitions", ".faults", ".synchronous.strides"].contains(&field)
+    [".hosts", ".partitions", ".faults", ".synchronous.strides"].contains(&field)
         || field.starts_with(".network.delay.matrix.")
         || field.ends_with(".members.list")
 }
@@ -89,6 +89,10 @@ impl Scenario {
     /// Checks what depends on more than one field.
     fn check_relations(&self) -> Result<(), String> {
         within("sample_every_s", self.sample_every_s, (self.seconds / MAX_SAMPLES, self.seconds))?;
+        within("hosts (sum)", self.hosts.iter().copied().map(f64::from).sum(), (0.0, self.nodes.into()))?;
+        if !self.hosts.is_empty() && self.clocks.on_one_host > 0 {
+            return Err(invalid("hosts", "cannot be combined with clocks.on_one_host"));
+        }
         if let Delay::Matrix(matrix) = &self.network.delay {
             let places = matrix.regions.len();
             if places == 0 || matrix.links.len() != places || matrix.links.iter().any(|row| row.len() != places) {
