@@ -1,5 +1,6 @@
 //! [`Peers`]: all peers that a member remembers.
 
+mod newcomers;
 mod round;
 
 use std::collections::HashMap;
@@ -10,6 +11,7 @@ use crate::partners::Partners;
 use crate::peer::{Peer, Process, Route, SentNonces};
 use crate::settings::MAX_PEERS;
 
+pub(crate) use newcomers::Clocks;
 pub(crate) use round::{SUSPECT, SUSPICION_STEP, Voter, next_suspicion, one_of_each_origin};
 
 /// A peer that was silent for so many rounds is forgotten.
