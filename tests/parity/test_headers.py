@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from flocktime import BACKEND, Clock, Timestamp
 from flocktime.integrations import headers as module
+from flocktime.integrations._shared import receiving
 from flocktime.integrations.headers import counters, extract, inject
 from flocktime.testing import ManualSource
 from tests.parity.backends import core, fallback, outcome
@@ -63,14 +64,14 @@ def messages(draw: st.DrawFn) -> Any:
 
 def passed_on(backend: Any, headers: Any) -> Any:
     """Everything that a program can see when it receives a message and sends it on, with the shortcuts of a backend."""
-    shortcuts = {name: getattr(backend, name) for name in ("read_ordinary", "remove_ordinary", "new_frozen")}
+    shortcuts = {name: getattr(backend, name) for name in ("read_ordinary", "new_frozen")}
     clock, headers = Clock(node=1, source=ManualSource(NOW_US)), copy.copy(headers)
 
     def receive() -> Any:
         received = extract(clock, headers)
         return [getattr(received, name) for name in received.__match_args__]
 
-    with patch.multiple(module, **shortcuts):
+    with patch.multiple(receiving, **shortcuts), patch.object(module, "remove_ordinary", backend.remove_ordinary):
         received, sent = outcome(receive), outcome(lambda: inject(clock, headers))
     return received, sent, list(headers.items() if hasattr(headers, "items") else headers), counters(clock)
 
