@@ -17,6 +17,7 @@ from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields, replace
 from http.server import BaseHTTPRequestHandler, HTTPServer
+from pathlib import Path
 from typing import Any
 
 import pytest
@@ -28,6 +29,7 @@ from flocktime.cli.node.server import StatusServer
 from flocktime.cli.status import InvalidStatus, Unreachable, ask, parse_status
 from flocktime.events import waiting
 from flocktime.flock import Flock, ReferenceStatus
+from flocktime.flock._page_files import Report, write_report
 from tests.addresses import refusing_server
 from tests.cli.statuses import FULL
 from tests.support import environment
@@ -375,3 +377,17 @@ def test_the_answer_is_written_at_once(as_json: bool, monkeypatch: pytest.Monkey
     command._print(argparse.Namespace(json=as_json, watch=False), answer.as_dict(), answer)
     sys.stdout.flush()
     assert len(written) == 1
+
+
+@pytest.mark.parametrize(("ahead_s", "code"), [(0, 0), (61, 0), (91, 1)])
+def test_a_host_that_is_stuck_in_the_future(
+    ahead_s: int, code: int, tmp_path: Path, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """It is unhealthy, and its warning has the real path of the page. An automatic step back is no reason for that."""
+    monkeypatch.chdir(tmp_path)
+    page = tmp_path.resolve() / "page"
+    status = replace(FULL, timestamps_ahead_us=ahead_s * 1_000_000)
+    monkeypatch.setattr("flocktime.flock._page_files.monotonic", lambda: 0.0)
+    write_report(page, Report(status, written_s=0.0, warn_at_s=0.0))
+    assert main(["status", "./page"]) == code
+    assert (f"delete{page}" in "".join(capsys.readouterr().out.split())) == bool(code)

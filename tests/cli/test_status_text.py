@@ -142,14 +142,14 @@ def test_missing_replies_are_reported(changed: dict[str, Any], is_reported: bool
     ("others", "changed", "is_reported"),
     [
         (1, {}, True),
-        (2, {}, True),
+        (2, {}, False),  # one of three pods was replaced
         (3, {}, False),
-        (2, {"round": 59}, False),  # the flock starts
+        (1, {"round": 59}, False),  # the flock starts
         (0, {"io": {"datagrams_sent": 240}}, False),  # another warning says why
     ],
 )
 def test_a_member_without_a_quorum_says_so(others: int, changed: dict[str, Any], is_reported: bool) -> None:
-    """After a minute with fewer than three others. An address that is silent, or has the name of another, does not count."""
+    """After a minute with fewer than two others. An address that is silent, or has the name of another, does not count."""
     peers = [replace(PEER, verdict="good", origin=number, offset_us=0.0) for number in range(others)]
     silent = replace(PEER, verdict="silent", origin=9, offset_us=None, silent_rounds=60)
     status = replace(ALONE, **{"state": "synchronised", "round": 60, "peers": (*peers, *peers[:1], silent), **changed})

@@ -116,10 +116,13 @@ def test_only_a_lasting_split_is_logged() -> None:
     assert logged == [170, 3770]
 
 
-@pytest.mark.parametrize(("silent_rounds", "times"), [(0, 1), (60, 3)])
-def test_a_small_flock_gets_its_advice_once(silent_rounds: int, times: int, capsys: pytest.CaptureFixture[str]) -> None:
-    """Neither a service nor a node repeats it. Both keep warning about a member that was lost."""
-    status = replace(THREE, peers=(NEAR, replace(NEAR, origin=2, silent_rounds=silent_rounds)))
+@pytest.mark.parametrize(("silences", "times"), [([0], 1), ([0, 60], 3), ([0, 0], 0), ([0, 60, 0], 0)])
+def test_a_small_flock_gets_its_advice_once(
+    silences: list[int], times: int, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A pair is advised once, and warned repeatedly if it has lost its third member. Three members log nothing."""
+    peers = tuple(replace(NEAR, origin=number, silent_rounds=rounds) for number, rounds in enumerate(silences, 1))
+    status = replace(THREE, peers=peers)
     schedule, node, logged = LogSchedule(), TextOutput(), []
     for hour in range(3):
         logged += schedule.due(status, 3600 * hour)

@@ -10,6 +10,7 @@ import os
 import socket
 import sys
 import time
+from dataclasses import replace
 from io import BufferedReader
 from pathlib import Path
 from typing import Any, Final
@@ -22,6 +23,7 @@ from flocktime.events.waiting import Deadline
 from flocktime.flock import FlockStatus
 from flocktime.flock._page_files import MAX_AGE_S, default_folder, read_report
 from flocktime.flock._parsing import InvalidStatus, parse_status
+from flocktime.flock.problems import is_stuck
 
 #: Four times the status of the largest flock that a member remembers.
 MAX_BYTES: Final = 8 * 1024 * 1024
@@ -32,7 +34,7 @@ Show the status of a running flocktime node, using the address that you gave to 
 the node is synchronised, or if it only monitors (--no-steer) and its clock is within the drift limit of the flock. It is 1
 if the node is not synchronised, and 2 if the node is unreachable. It is 3 if the check itself failed: wrong usage, a DNS
 failure, a missing package, or another service at that address. For a service that calls flocktime.instrument(), give the
-path of its host page, or no argument."""
+path of its host page, or no argument. The exit code is then also 1 if the host's timestamps are stuck in the future."""
 
 
 class NoStatus(Exception):
@@ -83,8 +85,9 @@ def run(options: argparse.Namespace) -> int:
         while True:
             turn = Deadline(1.0)
             try:
-                data, status = _status_of(options.address or _default_page())
-                code = 0 if _is_healthy(status, options.max_distance) else 1
+                member = options.address or _default_page()
+                data, status = _status_of(member)
+                code = 0 if _is_healthy(member, status, options.max_distance) else 1
                 _print(options, data, status)
             except NoStatus as error:
                 code = error.exit_code
@@ -128,7 +131,9 @@ def _status_of(member: Address | Path) -> tuple[dict[str, Any], FlockStatus]:
             f"no member has reported on {clean(str(member))} in the last {MAX_AGE_S:g} s. Check the path and your "
             "permissions, and that the service runs with FLOCKTIME_PEERS. For a node, give its --status address"
         )
-    return report.status.as_dict(), report.status
+    # The member may see the host page under another path, for example in a container.
+    status = replace(report.status, page=os.path.realpath(member))
+    return status.as_dict(), status
 
 
 def _print(options: argparse.Namespace, data: dict[str, Any], status: FlockStatus) -> None:
@@ -143,7 +148,10 @@ def _print(options: argparse.Namespace, data: dict[str, Any], status: FlockStatu
     console.print(status_table(status))
 
 
-def _is_healthy(status: FlockStatus, max_distance_s: float | None) -> bool:
+def _is_healthy(member: Address | Path, status: FlockStatus, max_distance_s: float | None) -> bool:
+    # A node's exit code is the readiness probe of its rolling update, which one stuck host must not block.
+    if isinstance(member, Path) and is_stuck(status):
+        return False
     if max_distance_s is not None and abs(status.reference_us or 0.0) > max_distance_s * 1e6:
         return False
     return status.state == "synchronised" or _monitors_well(status)

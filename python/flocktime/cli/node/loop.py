@@ -109,6 +109,8 @@ class Node:
             elif self._checks % 60 == _QUORUM_DELAY:
                 status = self.flock.status()
                 votes = f"{state_text(status)}, {status.voters} voted"
+                if status.state == "synchronised":
+                    votes += ". If fewer than three members run, see step 4 of docs/operations/runbook-wrong-clock.md"
                 self.output.note(f"waiting for a quorum to begin the new epoch: {votes}")
             return
         self.new_epoch = None
