@@ -1,4 +1,4 @@
-"""The unit files and manifests of ``docs/operations/deployment.md`` are valid and agree with each other. Nothing is started."""
+"""The unit files and manifests of ``docs/operations/deployment.md`` are valid and agree with each other."""
 
 from __future__ import annotations
 
@@ -7,14 +7,18 @@ import re
 import shlex
 import shutil
 import subprocess
+import time
+from contextlib import ExitStack
 from pathlib import Path
 from typing import Any
 
 import pytest
 
+from flocktime import Clock, Flock
 from flocktime.cli.main import _parser
+from tests.campaigns.host_page.records import memory
 from tests.docs.pages import blocks
-from tests.support import ROOT, environment
+from tests.support import ROOT, environment, needs_compiled_backend
 
 PAGE = ROOT / "docs" / "operations/deployment.md"
 BLOCKS = blocks(PAGE, PAGE.read_text(encoding="utf-8"))
@@ -108,3 +112,31 @@ def test_pods_share_a_page() -> None:
     assert container["volumeMounts"] == node_container["volumeMounts"]
     assert service["volumes"] == publisher["volumes"]
     assert service["securityContext"]["supplementalGroups"] == [publisher["securityContext"]["runAsGroup"]]
+
+
+def test_members_are_spread_over_machines() -> None:
+    """The constraint counts all pods of the flock, whichever service they belong to."""
+    service, deployment = objects()[:2]
+    (constraint,) = deployment["spec"]["template"]["spec"]["topologySpreadConstraints"]
+    assert constraint["labelSelector"]["matchLabels"] == service["spec"]["selector"]
+
+
+@needs_compiled_backend
+def test_a_pod_waits_for_the_node(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The init container creates no host page, and is not satisfied with a page that has no member, as after a reboot."""
+    pod = manifests()["Deployment"]["spec"]["template"]["spec"]
+    (waiter,), (container,) = pod["initContainers"], pod["containers"]
+    assert waiter["volumeMounts"] == container["volumeMounts"]
+    page, existed = tmp_path / "page", []
+    with ExitStack() as stack:
+        steps = [lambda: Clock.open(page), lambda: stack.enter_context(Flock("127.0.0.1:0", page=page, round=60))]
+
+        def pause(_seconds: float) -> None:
+            existed.append(page.exists())
+            steps.pop(0)()
+
+        with monkeypatch.context() as patch:
+            patch.setattr(time, "sleep", pause)
+            exec(waiter["args"][0].replace(container["env"][0]["value"], str(page)), {})
+    memory(page).unlink()
+    assert existed == [False, True]

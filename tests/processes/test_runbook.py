@@ -20,15 +20,19 @@ from flocktime import Clock, Timestamp
 from flocktime.cli._shared.tcp import parse_address
 from flocktime.cli.status import ask
 from flocktime.flock import Flock, FlockStatus, new_key
+from flocktime.flock.problems import problems
 from flocktime.testing import SkewedSource
+from tests.campaigns.host_page.records import memory
 from tests.support import ROOT, environment, needs_compiled_backend
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, introduce, together, until
 from tests.unit.test_flock_reference import HOUR_S, is_right, off_by
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
 RUNBOOK = (ROOT / "docs" / "operations/runbook-wrong-clock.md").read_text(encoding="utf-8")
-ASK, ADVANCE, VERIFY, SHOW_MOVE, MOVE = re.findall(r"^```sh\n(.*?)^```", RUNBOOK, re.MULTILINE | re.DOTALL)
+ASK, ADVANCE_ON_PAGE, ADVANCE, VERIFY, SHOW_MOVE, MOVE = re.findall(
+    r"^```sh\n(.*?)^```", RUNBOOK, re.MULTILINE | re.DOTALL
+)
 
 KEY = new_key(1)
 YEAR_2051 = Clock(source=SkewedSource(offset=25 * 365.25 * 86_400.0))
@@ -83,7 +87,7 @@ class Shell:
         self._keys.write_text(KEY)
         self._keys.chmod(0o600)
         self._peers.write_text("".join(f"{address}\n" for address in addresses))
-        self._path = os.pathsep.join([str(folder), os.environ["PATH"]])
+        self._path = os.pathsep.join([str(folder), str(Path(sys.executable).parent), os.environ["PATH"]])
 
     def environment(self, **values: str) -> dict[str, str]:
         given = {"PEERS_FILE": str(self._peers), "KEY_FILE": str(self._keys), "LISTEN": "127.0.0.1:0", "COLUMNS": "200"}
@@ -168,6 +172,28 @@ def test_the_runbook_repairs_a_cluster(cluster: tuple[list[Member], Shell]) -> N
             code, output = shell.run(VERIFY, member)
             assert (code, "epoch 1" in output, "warning" in output) == (0, True, False)
     assert max(poisoned) < min(member.now() for member in members)
+
+
+def test_two_of_three_hosts_start_an_epoch(tmp_path: Path) -> None:
+    """The command for host pages needs no quorum, refuses a lone host, and cures the stuck host when that returns."""
+    pages = [tmp_path / f"{number}.page" for number in range(3)]
+    shell = Shell(tmp_path, [])
+    command = f"exec 2>&1; STATUS='{pages[0]}'; {ADVANCE_ON_PAGE}"
+    with ExitStack() as stack:
+        members = [stack.enter_context(Flock("127.0.0.1:0", key=KEY, page=page, round=ROUND_S)) for page in pages]
+        for shared in filter(None, map(memory, pages)):
+            stack.callback(shared.unlink)
+        stuck = members[2]
+        wrong = Clock.open(pages[2], max_drift=None).update(YEAR_2051.now())
+        assert f"delete {pages[2]} " in problems(stuck.status())["stuck"]
+        assert "not synchronised" in shell.run(command)[1]
+        introduce(members[:2])
+        together(members[:2])
+        until(lambda: shell.run(command)[0] == 0)  # on a busy machine, the page can be stale for a moment
+        introduce(members)
+        until(lambda: all(member.clock.epoch == 1 and is_right(member.clock) for member in members))
+        assert wrong < stuck.clock.now()
+        assert "stuck" not in problems(stuck.status())
 
 
 def test_the_runbook_moves_a_flock(tmp_path: Path) -> None:
