@@ -3,7 +3,8 @@
 Five servers run side by side. Each has three peers whose clocks are five minutes behind, so a timestamp from the server's OS
 clock shows. One client per server sends a request after the other, and kills the member between two requests. If the member
 is the master process, the whole server is killed and started again. A reload is a SIGHUP, and is timed from the end of the
-last old worker.
+last old worker. The restart lasts until the new server calls instrument(), and the synchronisation is timed from then on.
+Only the synchronisation has a limit.
 
 Takes 4 min. Needs Linux, gunicorn, gevent, uvicorn, Flask, Starlette and Celery.
 """

@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import os
+import time
 from pathlib import Path
 from typing import Any
 
 import flocktime
 
+os.write(2, f"instrument() at {time.monotonic():f} s\n".encode())  # the end of the restart
 clock = flocktime.instrument()
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import re
 import signal
 import socket
 import subprocess
@@ -61,6 +62,10 @@ class Server:
         with suppress(ProcessLookupError):
             os.killpg(self.process.pid, signal.SIGKILL)
         self.process.wait()
+
+    def starts_s(self) -> list[float]:
+        """The monotonic times at which processes of this server have called ``instrument()``."""
+        return [float(text) for text in re.findall(r"instrument\(\) at ([\d.]+) s", self.log.read_text())]
 
     def workers(self) -> set[int]:
         """The ids of the master's living children, without the helper of ``multiprocessing``."""

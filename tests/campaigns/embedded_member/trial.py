@@ -11,6 +11,7 @@ from collections.abc import Callable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
 from pathlib import Path
+from typing import NamedTuple
 
 from flocktime import Clock, Flock, Timestamp
 from flocktime.flock import new_key
@@ -26,6 +27,13 @@ PATIENCE_S = 120
 PAUSE_S = 0.05
 
 
+class Recovery(NamedTuple):
+    """The two parts of a recovery, so that a server that starts slowly does not count against the flock."""
+
+    restart_s: float  #: until the new server calls ``instrument()``; 0 if a process that has called it survives
+    synchronisation_s: float  #: from then until a member reports that it is synchronised
+
+
 class Trial:
     """Disturbs one server, and keeps what its client saw."""
 
@@ -37,9 +45,9 @@ class Trial:
         self.failures: list[str] = []
 
     def run(self, kills: int, reloads: int) -> None:
-        self._synchronise()
-        self.kills_s = [self._kill() for _ in range(kills)]
-        self.reloads_s = [self._reload() for _ in range(reloads)]
+        self._recover(time.monotonic())
+        self.kills = [self._kill() for _ in range(kills)]
+        self.reloads = [self._reload() for _ in range(reloads)]
         self.tracebacks = self._server.log.read_text().count("Traceback")
 
     def _wait_for_workers(self) -> None:
@@ -48,11 +56,14 @@ class Trial:
         self._ask_until(lambda: len(self._server.workers()) >= WORKERS)
         self.replacing_s = max(self.replacing_s, time.monotonic() - begun_s)
 
-    def _kill(self) -> float:
+    def _kill(self) -> Recovery:
         self._wait_for_workers()
         page = self._clock.page
         assert page is not None
+        begun_s = time.monotonic()
+        restarted_s = None
         if page.discipline_writer == self._server.process.pid:
+            restarted_s = begun_s
             self._server.kill()
             self._server.start()
         elif page.discipline_writer in self._server.workers():
@@ -60,18 +71,21 @@ class Trial:
         else:
             raise HarnessError(f"the member {page.discipline_writer} is not a process of the server")
         time.sleep(PAUSE_S)  # a dying process could still accept a connection
-        return PAUSE_S + self._synchronise()
+        return self._recover(begun_s, restarted_s)
 
-    def _reload(self) -> float:
+    def _reload(self) -> Recovery:
         self._wait_for_workers()
         old = self._server.workers()
+        restarted_s = time.monotonic()
         self._server.process.send_signal(signal.SIGHUP)
         self._ask_until(lambda: not old & self._server.workers())
-        return self._synchronise()
+        return self._recover(time.monotonic(), restarted_s)
 
-    def _synchronise(self) -> float:
-        """Return the seconds until the server answers, and a member reports afterwards that it is synchronised."""
-        begun_s = time.monotonic()
+    def _recover(self, begun_s: float, restarted_s: float | None = None) -> Recovery:
+        """Wait until the server answers, and a member reports afterwards that it is synchronised.
+
+        ``restarted_s`` is when the whole server was killed or told to reload.
+        """
         self._ask()
         answered_s = time.monotonic()
 
@@ -80,7 +94,10 @@ class Trial:
             return report is not None and report.written_s > answered_s and report.status.state == "synchronised"
 
         self._ask_until(is_synchronised)
-        return time.monotonic() - begun_s
+        synchronised_s = time.monotonic()
+        starts_s = [at_s for at_s in self._server.starts_s() if restarted_s is not None and at_s > restarted_s]
+        started_s = max(begun_s, min(starts_s, default=begun_s))
+        return Recovery(started_s - begun_s, synchronised_s - started_s)
 
     def _ask_until(self, is_done: Callable[[], bool]) -> None:
         deadline_s = time.monotonic() + PATIENCE_S
@@ -142,8 +159,11 @@ def measure(kills: int, reloads: int) -> Table:
         table.add(f"{name}: timestamps that went back", trial.back, most=0)
         table.add(f"{name}: timestamps from the fast OS clock", trial.fast, most=0)
         table.add(f"{name}: tracebacks", trial.tracebacks, most=0)
-        table.add(f"{name}: synchronised after a kill, at worst", max(trial.kills_s, default=0), "s", most=20)
-        table.add(f"{name}: synchronised after a reload, at worst", max(trial.reloads_s, default=0), "s", most=20)
+        for cause, recoveries in (("kill", trial.kills), ("reload", trial.reloads)):
+            restart_s = max((each.restart_s for each in recoveries), default=0)
+            synchronisation_s = max((each.synchronisation_s for each in recoveries), default=0)
+            table.add(f"{name}: restart after a {cause}, at worst", restart_s, "s")
+            table.add(f"{name}: synchronised after a {cause}, at worst", synchronisation_s, "s", most=20)
         table.add(f"{name}: further wait for a new worker, at worst", trial.replacing_s, "s")
         table.remarks += [f"{name}: {failure}" for failure in sorted(set(trial.failures))]
     return table
