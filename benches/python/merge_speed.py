@@ -1,6 +1,7 @@
 """The CPU time and memory of ``flocktime merge``, beside ``sort`` on the same files.
 
 Ten services write interleaved logs, whose lines are slightly out of order. One record in a hundred has a traceback.
+For logs without flocktime timestamps, pass ``--layouts nginx``, ``python`` or ``json_lines``. ``--lnav 1`` also times lnav.
 
 Takes 3 min. Needs sort, and three times the size of the logs in the temporary folder.
 """
@@ -36,6 +37,8 @@ LAYOUTS = {
     "json": f'{{"level": "INFO", "name": "orders.stock", "flocktime": "%s", "message": "{MESSAGE}"}}\n',
     "logfmt": f'level=info flocktime=%s logger=orders.stock msg="{MESSAGE}"\n',
     "kubectl": f"[pod/orders-7d4b9c-x2x5q/orders] %s INFO orders.stock {MESSAGE}\n",
+    "python": f"%s - orders.stock - INFO - {MESSAGE}\n",
+    "json_lines": f'{{"time": "%s", "level": "INFO", "name": "orders.stock", "message": "{MESSAGE}", "http": {{"ms": 4}}}}\n',
     "short": "%s %d\n",
     "postgresql": f"%s UTC [412] LOG:  duration: 0.412 ms  statement: {MESSAGE}\n",
     "nginx": '10.0.0.7 - - [%s +0000] "POST /orders/%d HTTP/1.1" 200 612 "https://shop.example/cart" "Mozilla/5.0 (X11)"\n',
@@ -44,13 +47,17 @@ LAYOUTS = {
 ORDINARY = {
     "postgresql": lambda time: time.isoformat(" ", "milliseconds").removesuffix("+00:00"),
     "nginx": lambda time: f"{time:%d/%b/%Y:%H:%M:%S}",
+    "python": lambda time: f"{time:%Y-%m-%d %H:%M:%S,%f}"[:-3],
+    "json_lines": lambda time: time.isoformat(),
 }
+#: The limits relative to ``sort``, if all files have this layout.
+LIMITS = {"nginx": 8, "python": 11, "json_lines": 14}
 TRACEBACK = (
     'Traceback (most recent call last):\n  File "stock.py", line 7, in reserve\n    take(article)\nKeyError: 7\n'
 )
 
 
-def measure(*, megabytes: float, layouts: str, seed: int) -> Table:
+def measure(*, megabytes: float, layouts: str, seed: int, lnav: int = 0) -> Table:
     """Write the logs, and let both commands sort them. ``layouts`` are names of ``LAYOUTS``, which the files take in turn."""
     table = Table("merge_speed", "merging ten logs", {"megabytes": megabytes, "layouts": layouts, "seed": seed})
     chosen = layouts.split(",")
@@ -62,11 +69,16 @@ def measure(*, megabytes: float, layouts: str, seed: int) -> Table:
             _write(path, chosen[number % len(chosen)], megabytes * 1e6 / FILES, random.Random(seed + number))
         sort_s, _, sort_lines = _cost(["sort", *map(str, paths)])
         merge_s, merge_mib, merge_lines = _cost([sys.executable, "-m", "flocktime", "merge", folder])
+        # lnav keeps its settings in the home directory.
+        lnav_s = _cost(["env", f"HOME={folder}", "lnav", "-n", *map(str, paths)])[0] if lnav else None
     table.add("lines", sort_lines)
     table.add("lines that merge has lost or added", abs(merge_lines - sort_lines), most=0)
     table.add("CPU time of LC_ALL=C sort", sort_s, "s")
     table.add("CPU time of flocktime merge", merge_s, "s")
-    table.add("  relative to sort", merge_s / sort_s, most=5 if {"kubectl", *ORDINARY}.intersection(chosen) else 3)
+    usual_limit = 5 if {"kubectl", *ORDINARY}.intersection(chosen) else 3
+    table.add("  relative to sort", merge_s / sort_s, most=LIMITS.get(layouts, usual_limit))
+    if lnav_s is not None:
+        table.add("  relative to lnav", merge_s / lnav_s, most=1)
     table.add("memory of flocktime merge", merge_mib, "MiB", most=200)
     return table
 
@@ -97,7 +109,9 @@ def _cost(command: list[str]) -> tuple[float, float, int]:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run the benchmark from the command line."""
-    return run("merge_speed", __doc__, measure, arguments, megabytes=1000.0, layouts="text,json,middle,logfmt", seed=1)
+    return run(
+        "merge_speed", __doc__, measure, arguments, megabytes=1000.0, layouts="text,json,middle,logfmt", seed=1, lnav=0
+    )
 
 
 if __name__ == "__main__":

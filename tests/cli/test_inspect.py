@@ -53,6 +53,24 @@ def test_every_form_is_recognised(value: str, form: str) -> None:
     assert inspect.read(value) == (STAMP, form)
 
 
+@pytest.mark.parametrize(
+    "copied",
+    [
+        r" \x{hex}",
+        "x{hex}",
+        r"'\x{hex}'::bytea",
+        "X'{HEX}'",
+        "X{HEX}",
+        '"{text}",',
+        '"at": "{text}",',
+        "< Flocktime: {hex}\r\n",
+    ],
+)
+def test_values_as_people_copy_them(copied: str) -> None:
+    """Quotes, names and prefixes around the value are ignored."""
+    assert inspect.read(copied.format(text=STAMP, hex=STAMP.to_hex(), HEX=STAMP.to_hex().upper()))[0] == STAMP
+
+
 @given(STAMPS)
 def test_printed_forms_can_be_read(timestamp: Timestamp) -> None:
     """All forms in the output give the same timestamp again."""

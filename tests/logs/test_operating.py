@@ -4,11 +4,14 @@ from __future__ import annotations
 
 import re
 import sys
+from contextlib import redirect_stderr
 
 import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime._logs import files
+from flocktime.cli.merge.options import zone_rule
+from flocktime.cli.merge.time_range import instant, time_range
 from flocktime.integrations.headers import extract
 from tests.logs.test_merge import text_of
 from tests.logs.test_ordinary_times import TRACEBACK, at_s
@@ -68,3 +71,66 @@ def test_a_rejection_is_reported(merge, caplog) -> None:
 def test_an_omitted_crash_is_reported(merge) -> None:
     """It has no time, and may have happened within the range."""
     assert "later crash" in merge("--since", str(at_s(5)), a=[LOG[0], *TRACEBACK])[2]
+
+
+@pytest.mark.parametrize("prefix", ["", "[pod/worker/app] "])
+def test_a_crash_stays_in_its_range(prefix, merge) -> None:
+    """That holds after a restart too, but not for the traceback of an earlier record."""
+    crash = [prefix + line for line in ("panic: no paper", "goroutine 1 [running]:", f"{at_s(60)} restarted")]
+    other = [f"[pod/other/app] {at_s(20)} busy"] if prefix else []
+    lines = [*(prefix + line for line in LOG), *other, *crash]
+    assert merge("--no-prefix", "--since", str(at_s(30)), a=lines)[1] == text_of(crash)
+
+
+@pytest.mark.parametrize("zone", ["UTC", "UTC+13:00", "America/Los_Angeles"])
+@pytest.mark.parametrize(
+    "typed",
+    [
+        "%H:%M", "%H:%M:%S,000", "%I:%M%p", "%Y-%m-%d %H:%M", "%Y/%m/%d %H:%M:%S", "[%d/%b/%Y:%H:%M:%S %z]", "%b %d %H:%M:%S",
+        "%d %b %Y %H:%M:%S.000", "%a %b %d %Y %H:%M:%S GMT%z", "%b %d, %Y %I:%M:%S %p", "I%m%d %H:%M:%S.000000",
+    ],
+)  # fmt: skip
+def test_times_as_people_type_them(typed, zone, merge) -> None:
+    """A missing date comes from the end of the logs, and a note says how a time without a zone was read."""
+    hours = [Timestamp((498_720 + hour) * 3600 * 10**6) for hour in range(48)]
+    since, until = (hours[hour].to_datetime().astimezone(zone_rule(zone)[1]).strftime(typed) for hour in (25, 46))
+    _, output, errors = merge("--no-prefix", "--timezone", zone, "--since", since, "--until", until, a=hours)
+    assert output == text_of(hours[25:47])
+    assert (zone in errors) == ("%z" not in typed)
+
+
+@pytest.mark.parametrize(
+    "typed", ["90m", "1h30m", "1.5h", "90 minutes ago", "1 hour 30 min ago", "1795400000", "1795400000000"]
+)
+def test_ages_and_unix_times(typed, monkeypatch) -> None:
+    """They need no note."""
+    monkeypatch.setattr("time.time", lambda: 1_795_400_000 + 5400)
+    assert time_range(instant(typed), None, None, 0) == (1_795_400_000_000_000, float("inf"), "")
+
+
+def test_one_line_for_each_kind_of_note(merge) -> None:
+    """Problems come last, with advice that fits the file."""
+    ordinary = {f"pod{number}": ["2026-11-23 03:00:00 INFO started"] for number in range(50)}
+    routine, of_json, of_pods = merge(a=['{"msg": "done"}'], b=["[pod/job/app] done"] * 3, **ordinary)[2].splitlines()
+    assert "42 more" in routine and '"time" field' in of_json and "--timestamps" in of_pods
+
+
+def test_notes_precede_the_output_for_a_pager(merge, monkeypatch) -> None:
+    """Afterwards, they would overwrite its screen."""
+    monkeypatch.setattr("flocktime.cli.merge.command.may_be_paged", lambda: True)
+    with redirect_stderr(sys.stdout):
+        note, line = merge(a=["2026-11-23 03:00:00 INFO started"])[1].splitlines()
+    assert note.startswith(b"flocktime merge") and line.endswith(b"started")
+
+
+def test_binary_files_in_a_directory(merge, tmp_path) -> None:
+    """They are skipped with a note. A log that begins with a hole is still a log."""
+    truncated = bytes(5000) + text_of(LOG * 3)
+    for name, content in {
+        "wtmp": b"\x07\0\0\0pts/0".ljust(384, b"\0") * 3,
+        "lastlog": bytes(999),
+        "app": truncated,
+    }.items():
+        (tmp_path / name).write_bytes(content)
+    code, output, errors = merge("--no-prefix", ".")
+    assert (code, len(output)) == (0, len(truncated)) and "lastlog, wtmp: skipped" in errors

@@ -357,7 +357,9 @@ def exhausted_error(epoch: int) -> ClockError:
 
 def address_in_use_error(failure: str) -> FlockError:
     return FlockError(
-        f"{failure}. Each member needs its own port. To share one member between worker processes, create it once with "
+        f"{failure}. Each member needs its own port. With instrument(), give the services of one host the same "
+        "FLOCKTIME_PAGE, or different ports in FLOCKTIME_LISTEN. "
+        "To share one member between worker processes, create it once with "
         "Flock(..., page=PATH), for example under gunicorn --preload, or run flocktime node --page PATH and call "
         "Clock.open(PATH) in the workers"
     )

@@ -29,12 +29,13 @@ _HEAD_BYTES: Final = 4096
 
 #: The beginning of a compressed file, and the module that reads it.
 _COMPRESSED: Final = {rb"\x1f\x8b": "gzip", rb"BZh[1-9]1AY&SY": "bz2", rb"\xfd7zXZ\x00": "lzma"}
+BINARY: Final = "it is a binary file, not a log"
 #: The beginning of a file that cannot be read, and the remedy.
 _UNREADABLE: Final = {
     rb"\x28\xb5\x2f\xfd": "it is compressed with Zstandard. Unpack it with 'zstd -d'",
     rb"PK\x03\x04|7z\xbc\xaf|(?s:.{257})ustar[\0 ]": "it is an archive. Unpack it, and pass the directory",
     rb"LPKSHHRH": "it is a binary journal. Pass the output of 'journalctl --file FILE'",
-    rb"\x7fELF|SQLite format 3\0|\x89PNG|\xff\xd8\xff": "it is a binary file, not a log",
+    rb"\x7fELF|SQLite format 3\0|\x89PNG|\xff\xd8\xff": BINARY,
 }
 #: The beginning of a file in a wide encoding: a byte-order mark, or ASCII characters between zero bytes.
 _WIDE: Final = {

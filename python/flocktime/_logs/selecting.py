@@ -2,24 +2,73 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Callable, Iterable, Iterator, Mapping
 from itertools import groupby
 from operator import itemgetter
 from typing import Final
 
 from flocktime._logs.places import KEY_BYTES, ZERO_KEY, time_of
+from flocktime._logs.wrappers import NO_WRAPPER, Prefix, Wrapper
 
 #: Of a record, at most so many lines before its first match are kept.
 _MAX_HELD: Final = 100_000
 
 
-def between(batches: Iterable[bytes], since_us: float, until_us: float) -> Iterator[bytes]:
-    """Keep the lines from ``since_us`` to ``until_us``, both inclusive, and the lines whose time is unknown."""
-    for batch in batches:
-        lines = batch.split(b"\n")[:-1]
-        yield b"".join(
-            [line + b"\n" for line in lines if since_us <= time_of(line) <= until_us or line.startswith(ZERO_KEY)]
-        )
+class Between:
+    """Keeps the lines from ``since_us`` to ``until_us``, both inclusive, and the lines whose time is unknown.
+
+    A crash states no time, and follows the last record of its source however much later it happened. So the lines that continue
+    each source's last record before the range are kept too.
+
+    Args:
+        wrappers: the wrapper of each file, by what precedes the first ``" | "`` of its lines.
+    """
+
+    def __init__(self, since_us: float, until_us: float, wrappers: Mapping[bytes, Wrapper]) -> None:
+        self._since_us, self._until_us, self._wrappers = since_us, until_us, wrappers
+        #: For each file and source, the lines of its latest record before the range.
+        self._last: dict[tuple[bytes, str], list[bytes]] = {}
+        #: The files from which such lines were kept.
+        self.continued: set[bytes] = set()
+
+    def selected(self, batches: Iterable[bytes]) -> Iterator[bytes]:
+        """Filter sorted keyed lines."""
+        for batch in batches:
+            kept = []
+            for line in batch.split(b"\n")[:-1]:
+                us = time_of(line)
+                if line.startswith(ZERO_KEY):
+                    kept.append(line)
+                elif us < self._since_us:
+                    self._remember(line)
+                elif us <= self._until_us:
+                    if self._last:
+                        kept += self._take_continuations()
+                    kept.append(line)
+            yield b"\n".join([*kept, b""])
+        yield b"\n".join([*self._take_continuations(), b""])
+
+    def _remember(self, line: bytes) -> None:
+        file, _, text = line[KEY_BYTES:].partition(b" | ")
+        wrapper, source = self._wrappers[file], ""
+        if wrapper is not NO_WRAPPER:
+            found = wrapper.pattern.match(f"\n{text.decode('latin-1')}") if isinstance(wrapper, Prefix) else None
+            if found is None or found["time"]:
+                return  # the wrapper gives a crash its own time
+            source = found["source"]
+        record = self._last.get((file, source))
+        if record and record[0][:KEY_BYTES] == line[:KEY_BYTES]:
+            record.append(line)
+            if len(record) > 2 * _MAX_HELD:
+                del record[1:-_MAX_HELD]
+        else:
+            self._last[file, source] = [line]
+
+    def _take_continuations(self) -> list[bytes]:
+        records = {name: lines for name, lines in self._last.items() if len(lines) > 1}
+        self._last.clear()
+        self.continued.update(file for file, _ in records)
+        return [line for lines in sorted(records.values()) for line in lines[1:]]
 
 
 def matching(batches: Iterable[bytes], matches: Callable[[bytes], object]) -> Iterator[bytes]:

@@ -12,6 +12,7 @@ import re
 import sys
 import time
 from collections.abc import Callable
+from contextlib import suppress
 from datetime import timedelta
 from typing import Any, Final
 from uuid import UUID
@@ -22,7 +23,8 @@ from flocktime.cli.inspect import host_page
 DESCRIPTION = """\
 Decode a timestamp and print its fields and all of its formats. VALUE can be the output of str() or repr(), a JSON string,
 32 hexadecimal digits, a UUID with hyphens, or an integer (decimal or 0x...). A value of exactly 32 decimal digits is read as
-hexadecimal unless you pass --as int. If VALUE is the path of a host page, print its fields and any problems instead."""
+hexadecimal unless you pass --as int. If VALUE is the path of a host page, print its fields and any problems instead.
+You can also paste a whole header line, a JSON field, or a binary literal of SQL."""
 
 MAX_LENGTH: Final = 200  # no form is longer
 
@@ -32,6 +34,14 @@ _REPR: Final = re.compile(
     r"(?:flocktime\.)?Timestamp\(physical_us=(\d{1,20})(?:, logical=(\d{1,20}))?"
     r"(?:, node=(0x[0-9a-f]{1,20}|\d{1,20}))?(?:, epoch=(\d{1,20}))?\)",
     re.ASCII,
+)
+#: What people copy together with a timestamp, which is the group.
+_SURROUNDINGS: Final = (
+    r"(.+)(?:[,;]|::\w+)",  # the end of a JSON field or of a statement, or a cast in PostgreSQL
+    r"""(?:[<>] )?["']?(?!urn:)[A-Za-z_@][\w.-]*["']? ?[:=](.+)""",  # a header, also from curl -v, or a field
+    r"""[bEXx]?["'](.+)["']""",
+    r"\\{0,2}x([0-9A-Fa-f]+)",  # bytea in psql; a shell removes the backslash
+    r"X([0-9A-Fa-f]+)",  # a shell has removed the quotes of X'...'
 )
 
 
@@ -49,7 +59,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
 
 def run(options: argparse.Namespace, now_us: int | None = None) -> int:
     """Decode and print. Returns the exit code: 2 if the value is not a timestamp, 1 for a page with problems."""
-    is_path = os.sep in options.value or os.path.lexists(options.value)  # no form of a timestamp contains a separator
+    # No form of a timestamp contains a separator, except psql's on Windows.
+    is_path = os.sep in options.value.removeprefix("\\x") or os.path.lexists(options.value)
     if options.form is None and is_path:
         return host_page.run(options.value, as_json=options.json)
     try:
@@ -82,6 +93,11 @@ def read(value: str, form: str | None = None) -> tuple[Timestamp, str]:
             reasons.append(f"{name}: {refusal.reason}{position}")
         except ValueError as refusal:
             reasons.append(f"{name}: {refusal}")
+    for surrounding in _SURROUNDINGS:
+        if copied := re.fullmatch(surrounding, text):
+            with suppress(NoTimestamp):  # the reasons refer to the value as it was given
+                return read(copied[1], form)
+            break
     raise NoTimestamp(*reasons)
 
 

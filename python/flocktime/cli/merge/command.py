@@ -3,8 +3,8 @@
 from __future__ import annotations
 
 import argparse
-import math
 import os
+import re
 import sys
 import time
 from collections.abc import Iterator, Sequence
@@ -14,14 +14,17 @@ from typing import Final
 
 from flocktime._backend import without_keys
 from flocktime._logs.keys import LogKeys, Timeline
-from flocktime._logs.selecting import between, matching
+from flocktime._logs.places import KEY_BYTES, time_of
+from flocktime._logs.selecting import Between, matching
 from flocktime._logs.sorting import Sorter
 from flocktime._logs.times import Times
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import Files
 from flocktime.cli.merge.log import STDIN, Log, first_time_us, name_of
-from flocktime.cli.merge.options import expression, instant, microseconds, zone_of, zone_rule
-from flocktime.cli.merge.terminal import Colours, Progress, has_colours
+from flocktime.cli.merge.notes import listed, notes
+from flocktime.cli.merge.options import expression, zone_of, zone_rule
+from flocktime.cli.merge.terminal import Colours, Progress, has_colours, may_be_paged
+from flocktime.cli.merge.time_range import instant, time_range
 
 DESCRIPTION: Final = """\
 Combine the logs of several services into one log in causal order, and print it with the file name before each line. A line is
@@ -51,7 +54,8 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "--since",
         type=instant,
         metavar="TIME",
-        help="omit earlier records; TIME is a date and time such as 2026-11-23T03:00:00Z, a timestamp, or an age such as 15m",
+        help="omit earlier records; TIME is a time such as 14:00 or 2026-11-23T03:00:00Z, a time or timestamp from a log, or an "
+        "age such as 1h30m or '10 minutes ago'",
     )
     parser.add_argument("--until", type=instant, metavar="TIME", help="omit later records")
     parser.add_argument(
@@ -76,36 +80,67 @@ def run(options: argparse.Namespace) -> int:
             "no logs were given. Pass the files to merge, for example: flocktime merge orders.log stock.log"
         )
     paths = _files(options.logs or [STDIN])
-    prefixes = [b""] * len(paths) if options.no_prefix else _prefixes(paths)
-    span_us = _span_us(options)
+    has_range = bool(options.since or options.until)  # its filter tells the files apart by their prefixes
+    if options.no_prefix:
+        prefixes = {path: b"%d | " % number if has_range else b"" for number, path in enumerate(paths)}
+    else:
+        prefixes = dict(zip(paths, _prefixes(paths), strict=True))
     for rule in options.timezone:
         if not any(zone_of([rule], path) for path in paths):
             raise CommandError(f"--timezone names the file {rule[0]!r}, which is not among the logs")
     timeline, progress = Timeline(), Progress()
     logs = _logs(paths, timeline, options)
+    range_notes: list[str] = []
+    printed: set[str] = set()
+
+    def print_notes() -> None:
+        progress.clear()
+        for note in [*range_notes, *([_MISSED_EPOCH] if timeline.has_missed_epoch else []), *notes(logs)]:
+            if note not in printed:
+                printed.add(note)
+                print(f"flocktime merge: {note}.", file=sys.stderr)
+
     with Sorter() as sorter:
         try:
-            size = _read(logs, dict(zip(paths, prefixes, strict=True)), sorter, progress)
+            size = _read(logs, prefixes, sorter, progress)
             colours = Colours((log.keys.wrapper for log in logs), not options.no_prefix) if has_colours() else None
-            for keyed in _selected(_with_progress(sorter.sorted(), size, progress), span_us, options):
+            batches = _with_progress(sorter.sorted(), size, progress)
+            if has_range:
+                batches = _in_range(batches, logs, prefixes, options, range_notes)
+            for number, keyed in enumerate(filter(None, _matching(batches, options))):
+                if number == 0 and may_be_paged():
+                    print_notes()  # later, they would overwrite the pager's screen
                 lines = without_keys(keyed)
                 sys.stdout.buffer.write(lines if colours is None else colours.added(lines))
             sys.stdout.flush()
         finally:  # at the end, where a terminal still shows them, and also if the reader has left early
-            progress.clear()
-            notes = [f"{name_of(log.path)}: {note}" for log in logs for note in log.notes(span_us[0])]
-            for note in [*notes, _MISSED_EPOCH] if timeline.has_missed_epoch else notes:
-                print(f"flocktime merge: {note}.", file=sys.stderr)
+            print_notes()
     return 1 if any(log.problem for log in logs) else 0
 
 
-def _span_us(options: argparse.Namespace) -> tuple[float, float]:
-    zone = zone_of(options.timezone)
-    since_us = -math.inf if options.since is None else microseconds(options.since, zone)
-    until_us = math.inf if options.until is None else microseconds(options.until, zone)
-    if since_us > until_us:
-        raise CommandError(f"--since {options.since} is later than --until {options.until}. Swap them")
-    return since_us, until_us
+def _in_range(
+    batches: Iterator[bytes],
+    logs: list[Log],
+    prefixes: dict[str, bytes],
+    options: argparse.Namespace,
+    range_notes: list[str],
+) -> Iterator[bytes]:
+    """Apply ``--since`` and ``--until``, and add what the user should know about them to ``range_notes``."""
+    end_us = max((time_of(log.keys.latest) for log in logs if log.keys.latest), default=time.time_ns() // 1000)
+    since_us, until_us, reading = time_range(options.since, options.until, zone_of(options.timezone), end_us)
+    if reading:
+        range_notes.append(reading)
+    files = {prefixes[log.path].partition(b" | ")[0]: log for log in logs}
+    between = Between(since_us, until_us, {file: log.keys.wrapper for file, log in files.items()})
+    any_prefix = re.compile(rb"(?m)^(.{%d}).*? \| " % KEY_BYTES)
+    for batch in between.selected(batches):
+        if between.continued:
+            names = listed(name_of(files[file].path) for file in sorted(between.continued))
+            range_notes.append(
+                f"{names}: lines without a time from before --since are kept, because they may be a later crash"
+            )
+            between.continued.clear()
+        yield any_prefix.sub(rb"\1", batch) if options.no_prefix else batch
 
 
 def _logs(paths: Sequence[str], timeline: Timeline, options: argparse.Namespace) -> list[Log]:
@@ -116,7 +151,7 @@ def _logs(paths: Sequence[str], timeline: Timeline, options: argparse.Namespace)
     for path in sorted(paths, key=lambda path: path in first_us and first_us[path] is None):
         written_s = Path(path).stat().st_mtime if path in first_us else time.time()
         times = Times(zone_of(options.timezone, path), stamped_us or int(written_s * 1e6))
-        logs.append(Log(path, LogKeys(timeline, times)))
+        logs.append(Log(path, LogKeys(timeline, times), is_named=path == STDIN or path in options.logs))
     return logs
 
 
@@ -146,13 +181,11 @@ def _with_progress(batches: Iterator[bytes], size: int, progress: Progress) -> I
             progress.show(f"writing: {done / size:.0%}")
 
 
-def _selected(batches: Iterator[bytes], span_us: tuple[float, float], options: argparse.Namespace) -> Iterator[bytes]:
+def _matching(batches: Iterator[bytes], options: argparse.Namespace) -> Iterator[bytes]:
     def matches(line: bytes) -> object:
         text = line if options.no_prefix else line.partition(b" | ")[2]
         return options.grep.search(text.rstrip(b"\r").decode(errors="replace"))
 
-    if options.since or options.until:
-        batches = between(batches, *span_us)
     return matching(batches, matches) if options.grep else batches
 
 

@@ -3,18 +3,11 @@
 from __future__ import annotations
 
 import re
-import time
 from argparse import ArgumentTypeError
 from collections.abc import Sequence
 from contextlib import suppress
-from datetime import UTC, datetime, timedelta, tzinfo
+from datetime import UTC, datetime, tzinfo
 from pathlib import PurePath
-from typing import Final
-
-from flocktime._logs.places import first_key, time_of
-
-_1970: Final = datetime(1970, 1, 1, tzinfo=UTC)
-_SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400}
 
 
 def zone_rule(text: str) -> tuple[str, tzinfo]:
@@ -36,26 +29,6 @@ def zone_of(rules: Sequence[tuple[str, tzinfo]], path: str = "") -> tzinfo | Non
     """The zone that the user has given for a file, or else for all files."""
     own = [zone for files, zone in rules if files and path and PurePath(path).match(files)]
     return own[-1] if own else dict(rules).get("")
-
-
-def instant(text: str) -> datetime:
-    """The type of ``--since`` and ``--until``. The result has no zone if the text states none."""
-    if key := first_key(text):
-        return _1970 + timedelta(microseconds=time_of(key))
-    if ago := re.fullmatch(r"(\d{1,5})([smhd])", text):
-        return _1970 + timedelta(seconds=time.time() - int(ago[1]) * _SECONDS[ago[2]])
-    try:
-        return datetime.fromisoformat(text)
-    except ValueError:
-        raise ArgumentTypeError(
-            f"{text!r} is not a valid time. Use a date and time such as 2026-11-23T03:00:00Z, "
-            "a flocktime timestamp, or an age such as 15m"
-        ) from None
-
-
-def microseconds(moment: datetime, zone: tzinfo | None) -> int:
-    """The result of ``instant`` in microseconds since 1970."""
-    return (moment.replace(tzinfo=moment.tzinfo or zone or UTC) - _1970) // timedelta(microseconds=1)
 
 
 def expression(text: str) -> re.Pattern[str]:

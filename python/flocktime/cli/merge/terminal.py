@@ -21,6 +21,11 @@ def has_colours() -> bool:
     return sys.stdout.isatty() and not os.environ.get("NO_COLOR") and os.environ.get("TERM") != "dumb"
 
 
+def may_be_paged() -> bool:
+    """Whether the output goes into a pipe, whose reader may draw on the terminal of standard error."""
+    return sys.stderr.isatty() and not sys.stdout.isatty() and not sys.stdout.seekable()
+
+
 class Colours:
     """Colours the file name of each line, and the prefix of its pod, container or process."""
 
