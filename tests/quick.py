@@ -62,6 +62,7 @@ EXCEPT = [
     "stream/test_stored_timestamps.py",
     "unit/test_docstrings.py",
     "unit/test_flock_reference.py",
+    "unit/test_flock_restarts.py",
     "unit/test_flock_splits.py",
 ]
 

@@ -35,7 +35,7 @@ _CHANGE_TIMEOUT_S: Final = 3600.0
 _POLL_S: Final = 0.02
 #: How soon ``peers`` is called again if it fails or returns too few peers for a quorum. The pause then doubles.
 _FIRST_RETRY_S: Final = 0.25
-#: The longest pause while there is no peer at all.
+#: The longest pause while there is no peer at all, or while too few peers answer.
 _EMPTY_RETRY_S: Final = 2.0
 #: With fewer addresses, a member cannot hear three others, because one address may be its own.
 _MIN_PEERS: Final = 4
@@ -58,7 +58,8 @@ async def run_in_own_thread(call: Callable[[], None]) -> None:
 class PeerLookup:
     """Calls ``find`` at once, and then every ``every_s`` seconds in its own thread. If that fails, the peers stay.
 
-    After a failure, and while there are too few peers, the next call comes sooner: services register one after the other.
+    After a failure, and while too few peers are listed or answer, the next call comes sooner: services register one after the
+    other, and a registry may still list former members.
 
     Raises:
         ValueError: the first call fails.
@@ -92,9 +93,16 @@ class PeerLookup:
             else:
                 pause_s = min(retry_s, self._every_s, self._every_s if self._count else _EMPTY_RETRY_S)
                 retry_s = 2 * pause_s
-            if self._stopping.wait(pause_s):
+            self._pause(pause_s)
+            if self._stopping.is_set():
                 return
             self._update()
+
+    def _pause(self, left_s: float) -> None:
+        while left_s > 0:
+            if self._stopping.wait(min(left_s, _EMPTY_RETRY_S)) or self._member.misses_peers:
+                return
+            left_s -= _EMPTY_RETRY_S
 
     def _update(self) -> Exception | None:
         try:

@@ -11,6 +11,7 @@ use flocktime_flock::correction::Tuning;
 use flocktime_flock::keyring::Keyring;
 use flocktime_flock::{AnchorPolicy, HeaderRefusal, Settings};
 use flocktime_os::flock::{FlockClock, Member, MemberConfig, MemberError, Status};
+use flocktime_os::host_page::PublisherRole;
 use pyo3::exceptions::PyValueError;
 use pyo3::prelude::*;
 use pyo3::types::PyDict;
@@ -49,6 +50,9 @@ impl FlockClock for AttachedClock {
 #[pyclass(frozen, module = "flocktime._core", name = "FlockMember")]
 pub(crate) struct PyFlockMember {
     member: Member,
+    /// Identifies this member on its host page, if it has one.
+    #[pyo3(get)]
+    token: Option<u64>,
     /// The flock's time.
     source: Source,
 }
@@ -112,6 +116,7 @@ impl PyFlockMember {
                 (Some(host_page::publisher_role(py, page, tuning.round_ns)?), Some(clock.clock.source().clone()))
             }
         };
+        let token = publisher_role.as_ref().map(PublisherRole::token);
         let member = Member::start(config, publisher_role).map_err(|error| member_error(py, error))?;
         let source = page_source.unwrap_or_else(|| {
             let base = base.map_or(Source::Os(OsSource), Source::Skewed);
@@ -119,7 +124,21 @@ impl PyFlockMember {
             // The clock of a member that only monitors follows the OS clock anyway, so a fork changes nothing.
             Source::steered(base, if steer { Arc::new(WarnsAfterFork::new(steering)) } else { steering })
         });
-        Ok(Self { member, source })
+        Ok(Self { member, token, source })
+    }
+
+    /// Records on the host page of this clock that the member with this token has ended, so that its successor need not wait.
+    #[staticmethod]
+    fn note_end(clock: &Bound<'_, PyClock>, token: u64) {
+        if let Some(page) = &clock.get().page {
+            PublisherRole::note_end(page, token);
+        }
+    }
+
+    /// Whether so few peers answer that their list may be out of date.
+    #[getter]
+    fn misses_peers(&self) -> bool {
+        self.member.misses_peers()
     }
 
     /// The flock's time, for ``Clock(source=...)``.

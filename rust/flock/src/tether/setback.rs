@@ -2,7 +2,7 @@
 //!
 //! Timestamps never go back, so after a setback of 8 s they stand still for 8 s, and only their counter advances. Meanwhile they are
 //! far ahead of every member's clock. All members would refuse each other, unless they raise their drift limit by that lead. A member
-//! that starts during this time learns the lead from its peers.
+//! that starts during this time learns the lead from its peers, or from its host page if they have all restarted.
 //!
 //! A setback may have followed a bad time server. Once that server has recovered, the OS clocks are back at the flock's former time,
 //! and a member that restarts issues its first timestamps there. So the limit is also raised until the flock has undone the setback.
@@ -29,6 +29,9 @@ pub(super) struct Setback {
     until_ns: u64,
     /// The flock's time before its latest setback minus its present time, nanoseconds.
     former_ns: u64,
+    /// What is left of the lead of the host's previous member, nanoseconds, and when that has fallen to zero, by the oscillator.
+    inherited_ns: u64,
+    inherited_until_ns: u64,
 }
 
 impl Setback {
@@ -38,9 +41,10 @@ impl Setback {
         if round.joined {
             self.lead_ns = self.lead_ns.min(self.until_ns.saturating_sub(now.h_ns));
         } else {
-            self.lead_ns = lead_of_flock(round, members);
+            self.former_ns = lead_of_flock(round, members); // right during the grace period, and too small later
+            self.inherited_ns = self.inherited_ns.min(self.inherited_until_ns.saturating_sub(now.h_ns));
+            self.lead_ns = self.former_ns.max(self.inherited_ns);
             self.until_ns = now.h_ns.saturating_add(self.lead_ns);
-            self.former_ns = self.lead_ns; // right during the grace period, and too small later
         }
         // An older member would not raise its limit, and would refuse all members that have accepted timestamps of the former time.
         let may_return = round.settings.auto_step && self.older_near == 0;
@@ -57,6 +61,14 @@ impl Setback {
             self.former_ns = former_ns;
             self.lead_ns = self.lead_ns.max(former_ns);
             self.until_ns = self.until_ns.max(now.h_ns.saturating_add(former_ns));
+        }
+    }
+
+    /// Continues with the lead that the host's previous member had `age_ns` ago. A limit that was raised for a larger step is no lead.
+    pub(super) fn inherit(&mut self, lead_ns: u64, age_ns: u64, now_ns: u64) {
+        if lead_ns as f64 <= MAX_SETBACK_NS + FAR_NS {
+            self.inherited_ns = lead_ns.saturating_sub(age_ns);
+            self.inherited_until_ns = now_ns.saturating_add(self.inherited_ns);
         }
     }
 

@@ -138,6 +138,7 @@ impl Driver {
         }
         if let Some(wrong) = wrong {
             shared.transitions.note(state, wrong);
+            shared.directory.note_missing(machine.misses_peers());
         }
         drop(core); // only now, so that no report shows a state that the clocks or the transitions do not have yet
         Ok((shared.base.raw_ns(), due_ns))

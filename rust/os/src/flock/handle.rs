@@ -67,7 +67,10 @@ impl Member {
         let local_address = socket.as_ref().map(|socket| socket.address);
         let round = Duration::from_nanos(settings.tuning.round_ns);
         let host = MemberHost::new(Arc::clone(&base), wall_ns);
-        let machine = Machine::new(settings, &host);
+        let mut machine = Machine::new(settings, &host);
+        if let Some((limit_ns, age_ns)) = role.as_ref().and_then(PublisherRole::inherited_limit) {
+            machine.inherit_limit(limit_ns, age_ns, &host);
+        }
         let steering = Arc::new(Steering::default());
         let published = steering.publish(&machine.guidance());
         debug_assert!(published, "no other thread has it yet");
@@ -128,6 +131,11 @@ impl Member {
     pub fn set_peers(&self, peers: &[String]) -> Result<(), MemberError> {
         let peers = PeerList::parse(peers)?;
         if self.is_detached() { Ok(()) } else { self.shared.directory.set(peers) }
+    }
+
+    /// See [`Machine::misses_peers`]. False unless the member runs.
+    pub fn misses_peers(&self) -> bool {
+        self.shared.running().is_ok_and(|core| core.machine.misses_peers())
     }
 
     /// Replaces the keys. The next packet is signed with the new key, and packets that are signed with any of them are accepted.

@@ -94,6 +94,25 @@ impl PublisherRole {
         role
     }
 
+    /// The random number that identifies this publisher.
+    pub fn token(&self) -> u64 {
+        self.latest.token
+    }
+
+    /// Records that the publisher with this token has left, for a caller that knows that its process has ended. Its successor then
+    /// need not wait. Any other publisher keeps the role.
+    pub fn note_end(page: &HostPage, token: u64) {
+        if let Some(record) = active_publisher(page).filter(|record| record.token == token) {
+            let _has_no_successor = page.live.steering_slot.write(SteeringRecord { left: true, ..record });
+        }
+    }
+
+    /// The drift limit of the previous publisher, if it was raised for a step, and its age. Both are in nanoseconds.
+    pub(crate) fn inherited_limit(&self) -> Option<(u64, u64)> {
+        let record = self.inherited.filter(|record| record.guidance.raises_limit)?;
+        Some((record.guidance.limit_us?.saturating_mul(1000), OsSource.raw_ns().saturating_sub(record.steered_ns)))
+    }
+
     /// Publishes this guidance, whose line refers to the operating system's raw counter. While it is not in force, the line of
     /// the previous publisher stays valid for as long as it would have without this member.
     ///
