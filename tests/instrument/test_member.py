@@ -3,7 +3,9 @@
 from __future__ import annotations
 
 import json
+import os
 import shutil
+import signal
 import subprocess
 import sys
 import time
@@ -14,7 +16,7 @@ import pytest
 from flocktime import Clock, Flock
 from flocktime._backend import require_compiled_backend
 from flocktime.flock import new_key
-from flocktime.flock._page_files import read_report
+from flocktime.flock._page_files import read_report, remove_report
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.campaigns.host_page.records import memory
@@ -26,6 +28,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform != "linux",
 KEY = new_key()
 SKEW_S = 300
 PATIENCE_S = 120
+INTERNALS = "import functools; from flocktime.integrations._instrument import member, reporting"
 #: It prints how far its first timestamp is behind the OS clock, and runs until its input ends.
 SERVICE = """
 import os, sys, time
@@ -128,6 +131,57 @@ def test_a_lone_host(host):
     """Only the first process waits and warns."""
     assert "FLOCKTIME_WAIT=0.1" in finish(host.serve(PEERS=silent_peer(), WAIT=0.1))
     assert "FLOCKTIME_WAIT" not in finish(host.serve(PEERS=silent_peer(), WAIT=3600))
+
+
+@pytest.mark.parametrize("has_rebooted", [False, True])
+def test_a_migration(host, has_rebooted):
+    """A command that timed out and issued no timestamp does not cancel the wait, even if the host page has older timestamps."""
+    if has_rebooted:
+        Clock.open(host.page, source=SkewedSource(-2 * SKEW_S)).now()
+        memory(host.page).unlink()
+    assert "FLOCKTIME_WAIT" in finish(host.serve(after="sys.exit()", PEERS=silent_peer(), WAIT=0.1))
+    assert follows_flock(host.serve())
+
+
+def test_a_successor_does_not_wait(host):
+    """The lock shows that the member was killed, so its five rounds, here of an hour each, need not pass."""
+    slow = f"{INTERNALS}; member._EmbeddedFlock = functools.partial(member._EmbeddedFlock, round=3600)"
+    killed = host.serve(slow, PEERS=silent_peer(), WAIT=0)
+    host.wait_for("alone")
+    killed.kill()
+    successor = host.serve(WAIT=0)
+    until(lambda: host.member() == successor.pid)
+
+
+@pytest.mark.parametrize("is_stopped", [False, True])
+def test_a_useless_member(host, is_stopped):
+    """The service's own log names a member that has an old key, or is stopped."""
+    shell = host.serve(KEY=new_key(), WAIT=0)
+    host.wait_for("alone")
+    if is_stopped:
+        shell.send_signal(signal.SIGSTOP)
+        os.waitpid(shell.pid, os.WUNTRACED)
+        remove_report(host.page)  # as if it were old
+    service = host.serve(f"{INTERNALS}; reporting._PATIENCE_S = reporting._LOOK_S = 0", WAIT=0)
+    warning = next(line for line in service.stderr if "the flock member of this host" in line)
+    assert f"process {shell.pid}, {'does not publish' if is_stopped else 'is not synchronised'}" in warning
+
+
+def test_a_logout(host):
+    """After all files are removed, a new worker gets the flock's time and the port. The old workers warn, and keep a member."""
+    workers = {worker.pid: worker for worker in (host.serve(), host.serve())}
+    assert all(map(follows_flock, workers.values()))
+    old, member = Clock.open(host.page), host.member()
+    for path in (memory(host.page), host.page, *host.page.parent.glob("page.*")):
+        path.unlink(missing_ok=True)
+    for worker in workers.values():
+        assert f"process {member}." in next(line for line in worker.stderr if "was removed" in line)
+    assert follows_flock(host.serve())
+    assert host.wait_for("synchronised").address == host.listen
+    finish(workers.pop(old.page.discipline_writer))
+    ended_s = time.monotonic()
+    until(lambda: (age := old.page.discipline_age) and age.total_seconds() < time.monotonic() - ended_s - 0.5)
+    assert old.page.discipline_writer in workers
 
 
 def test_a_daemon(host):

@@ -60,6 +60,16 @@ def test_problems_are_logged(page, caplog):
     assert caplog.text.count("clock is probably wrong") == 1
 
 
+@pytest.mark.parametrize("discipline", ["synchronised", "stale"])
+def test_watching_the_member(page, now, caplog, discipline):
+    """Another process warns once about a lasting problem, and never about a member that only writes no report."""
+    clock = SimpleNamespace(page=SimpleNamespace(discipline=discipline, discipline_writer=4711))
+    watch = reporting.MemberWatch(clock, page)
+    for now.s in range(0, 200, 5):
+        watch.look()
+        assert caplog.text.count("process 4711") == (1 if discipline == "stale" and now.s >= 15 else 0)
+
+
 def test_another_boot(page, monkeypatch, caplog):
     """Neither a report nor a finished wait outlasts a reboot, even if another program opens the host page first."""
     _, clock = Clock.open(page), Clock.open(page)

@@ -2,6 +2,7 @@
 
 They are ``lockf`` locks: the kernel releases them when their process ends, and forked children do not inherit them.
 The host page itself ensures that only one member publishes, so a lost lock does no harm.
+The file contains the token with which the latest holder published, so the next holder knows which publisher has ended.
 """
 
 from __future__ import annotations
@@ -21,6 +22,7 @@ if sys.platform != "win32":
 
 #: The bytes of the file that the member and a node lock.
 _MEMBER, _NODE = 0, 1
+_TOKEN_BYTES: Final = 8
 _HANDOVER_S: Final = 10.0
 _POLL_S: Final = 0.05
 
@@ -43,6 +45,33 @@ class MemberLock:
                 if self._descriptor is None:
                     os.close(descriptor)
         return self._descriptor is not None
+
+    @property
+    def is_held(self) -> bool:
+        """Whether this process holds the lock."""
+        return self._descriptor is not None
+
+    def is_held_elsewhere(self) -> bool:
+        """Whether another process holds the lock. This process must not, because closing the file would release it."""
+        with suppress(OSError), self._path.open("rb") as file:  # usually there is no such file
+            try:
+                os.lockf(file.fileno(), os.F_TEST, 1)
+            except (BlockingIOError, PermissionError):
+                return True
+        return False
+
+    def read_token(self) -> int:
+        """The token of the latest member that held the lock, or 0. This process holds the lock."""
+        assert self._descriptor is not None
+        return int.from_bytes(os.pread(self._descriptor, _TOKEN_BYTES, 0))
+
+    def write_token(self, token: int) -> None:
+        """Leave this member's token for the next holder. If that fails, a successor waits five rounds after a kill."""
+        assert self._descriptor is not None
+        with suppress(OSError):
+            # The program may have closed all files, and reused the descriptor.
+            if os.path.samestat(os.fstat(self._descriptor), self._path.stat()):
+                os.pwrite(self._descriptor, token.to_bytes(_TOKEN_BYTES), 0)
 
     def is_wanted_by_node(self) -> bool:
         """Whether a node waits for the lock, which this process holds."""

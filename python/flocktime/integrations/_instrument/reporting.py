@@ -5,6 +5,7 @@ from __future__ import annotations
 from pathlib import Path
 from typing import Final
 
+from flocktime import Clock
 from flocktime._common.errors import clean
 from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
@@ -16,6 +17,9 @@ _UNSYNCHRONISED_S: Final = 60.0
 _REPEAT_S: Final = 3600.0
 #: After a longer gap between two reports, the service was down, and the minute begins again.
 _MAX_GAP_S: Final = 30.0
+#: A new member synchronises within this time, even if it has to wait for its predecessor.
+_PATIENCE_S: Final = 15.0
+_LOOK_S: Final = 2.5
 
 
 class Reporter:
@@ -30,9 +34,7 @@ class Reporter:
     def report(self, status: FlockStatus) -> None:
         """Publish this status, and log the warnings that are due."""
         now_s = monotonic()
-        if status.round >= SILENT_ROUNDS and status.state != "stopped":
-            for text in self._schedule.due(status, now_s):
-                logger().warning("flock member %s: %s", clean(status.name), text)
+        self.log_problems(status)
         self._latest = Report(status, written_s=now_s, warn_at_s=self._check_synchronised(status, now_s))
         try:
             write_report(self._page, self._latest)
@@ -40,6 +42,12 @@ class Reporter:
             if not self._has_failed:
                 logger().warning("flocktime status and the metrics cannot show the flock member: %s", error)
             self._has_failed = True
+
+    def log_problems(self, status: FlockStatus) -> None:
+        """Log the problems in this status that are due."""
+        if status.round >= SILENT_ROUNDS and status.state != "stopped":
+            for text in self._schedule.due(status, monotonic()):
+                logger().warning("flock member %s: %s", clean(status.name), text)
 
     def _check_synchronised(self, status: FlockStatus, now_s: float) -> float:
         """Warn if that is due, and return when the next warning is due. Short-lived members pass that time on."""
@@ -58,3 +66,43 @@ class Reporter:
             self._page,
         )
         return now_s + _REPEAT_S
+
+
+class MemberWatch:
+    """Warns in a process that is not the member. The member may be stopped, or may be a shell whose log nobody reads."""
+
+    def __init__(self, clock: Clock, page: Path) -> None:
+        self._clock = clock
+        self._page = page
+        self._look_at_s = self._warn_at_s = 0.0
+        #: The process id of the member, if it had a problem at the latest look.
+        self._suspect: int | None = None
+
+    def look(self) -> None:
+        """Warn if the same member has had a problem for some time, and then once an hour."""
+        now_s = monotonic()
+        if now_s < self._look_at_s:
+            return
+        self._look_at_s = now_s + _LOOK_S
+        page = self._clock.page
+        assert page is not None
+        problem = self._problem(page.discipline)
+        suspect = page.discipline_writer if problem else None
+        if suspect != self._suspect:
+            self._suspect, self._warn_at_s = suspect, now_s + _PATIENCE_S
+        elif suspect is not None and now_s >= self._warn_at_s:
+            self._warn_at_s = now_s + _REPEAT_S
+            logger().warning(
+                "the flock member of this host, process %d, %s. If that process is stopped, or has an old FLOCKTIME_KEY or "
+                "FLOCKTIME_PEERS, end it, and another process takes over. For details, run: flocktime status %s",
+                suspect,
+                problem,
+                self._page,
+            )
+
+    def _problem(self, discipline: str) -> str | None:
+        report = read_report(self._page)
+        if report is not None and report.status.state not in ("synchronised", "degraded"):
+            return f"is not synchronised (state: {report.status.state})"
+        # A missing report proves nothing, because a node and the master of uWSGI write none.
+        return None if discipline == "synchronised" else "does not publish the flock's time"

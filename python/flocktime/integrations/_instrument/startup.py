@@ -18,9 +18,10 @@ _FIRST_LEASE_S: Final = 3.0
 
 
 def wait_for_flock(clock: Clock, page: Path, wait_s: float, poll: Callable[[], None] = lambda: None) -> None:
-    """Return once the host page has the flock's time, or any process has finished this wait since the machine started.
+    """Return once the host page has the flock's time, or has issued a timestamp after an earlier wait since the machine started.
 
-    ``clock.last`` cannot tell that, because a persistent host page has a latest timestamp after a reboot too.
+    ``clock.last`` alone cannot tell that, because a persistent host page has a latest timestamp after a reboot too. So a wait
+    that times out adds the latest timestamp to its marker.
     ``poll`` is called after each pause.
     """
     opened = clock.page
@@ -32,15 +33,19 @@ def wait_for_flock(clock: Clock, page: Path, wait_s: float, poll: Callable[[], N
     deadline_s = monotonic() + wait_s
     while not _has_flock_time(clock):
         with suppress(OSError):
-            if marker.read_bytes() == this_start:
+            found = marker.read_bytes()
+            is_unused = found == this_start + _latest(clock)
+            if found.startswith(this_start) and (wait_s == 0 or not is_unused):
                 return
         if monotonic() >= deadline_s:
             logger().warning(
                 "this host is not synchronised after FLOCKTIME_WAIT=%g seconds, so its timestamps follow the OS clock until "
-                "it is. For the reason, run: flocktime status %s",
+                "it is. %sFor the reason, run: flocktime status %s",
                 wait_s,
+                _member_text(clock),
                 page,
             )
+            this_start += _latest(clock)
             break
         time.sleep(_POLL_S)
         poll()
@@ -48,6 +53,18 @@ def wait_for_flock(clock: Clock, page: Path, wait_s: float, poll: Callable[[], N
         replace_file(marker, this_start)
     if _has_flock_time(clock):
         _wait_for_lease(clock)
+
+
+def _latest(clock: Clock) -> bytes:
+    last = clock.last
+    return b"" if last is None else str(last).encode()
+
+
+def _member_text(clock: Clock) -> str:
+    page = clock.page
+    if page is None or page.discipline_writer is None:
+        return ""
+    return f"Its flock member is process {page.discipline_writer}. "
 
 
 def _wait_for_lease(clock: Clock) -> None:
