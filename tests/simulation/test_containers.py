@@ -22,7 +22,7 @@ def outcome_of(hosts, seed, *faults, seconds=150):
 
 
 @pytest.mark.parametrize("hosts", [[6, 1, 1, 1], [6, 1, 1], [8, 2, 2], [2, 1, 1], [24, 1, 1, 1, 1, 1]], ids=str)
-@pytest.mark.parametrize(("offset_s", "at_s"), [(300, 60), (-300, 60), (2, 25)])
+@pytest.mark.parametrize(("offset_s", "at_s"), [(300, 60), (-300, 60), (2, 25), (0.4, 60)])
 def test_the_pods_of_a_wrong_host_are_corrected(hosts, offset_s, at_s) -> None:
     """They arrive together at a running flock, and outnumber it. No right member is accused."""
     pods = range(hosts[0])
@@ -44,6 +44,13 @@ def test_one_host_against_another(hosts, is_flock_right) -> None:
         assert {offsets_s(outcome)[member] for member in (flock if is_flock_right else pods)} == {0}, f"seed {seed}"
 
 
+def test_a_restart_does_not_end_the_tie() -> None:
+    """The pods of the wrong host wait beside a flock of two, one of whose members is replaced."""
+    for seed in SEEDS:
+        outcome = outcome_of([6, 2], seed, shifted(range(6), 300), arriving(range(6)), fault([7], "restart", 90, 92))
+        assert offsets_s(outcome)[6:] == [0, 0], f"seed {seed}"
+
+
 #: Version 0.2.0 corrects the wrong hosts in each of these situations. A wider rule of one vote per host does not.
 CORRECTED = {
     "two wrong hosts join a crowded host": ([5, 1, 1], [shifted([5, 6], 5), arriving([5, 6])]),
@@ -57,6 +64,10 @@ CORRECTED = {
     ),
     "a wrong host joins a very crowded flock": ([40, 1, 1], [shifted([41], 5), arriving([41])]),
     "a few wrong pods join a crowded host": ([5, 2], [shifted([5, 6], 5), arriving([5, 6])]),
+    "a right host joins a flock that no OS clock confirms": (
+        [6, 1, 1],
+        [shifted([6, 7], -5), shifted([6, 7], 9, 50), arriving(range(6))],
+    ),
     "two right hosts join a late host": ([2, 3, 3], [shifted([0, 1], -5), arriving(range(2, 8))]),
 }
 

@@ -75,7 +75,7 @@ class Log:
             return "Its times count from a start. For the kernel's log, use 'dmesg --time-format iso'"
         if re.search(rb"\d:\d\d\b", self._beginning):
             return "Let the program begin each record with an ISO 8601 time, such as 2026-11-23T03:00:00Z"
-        return "Let the program begin each record with its time. If it uses Python's logging, call flocktime.instrument(prefix=True)"
+        return "Let the program begin each record with its time. With Python's logging, call flocktime.instrument(prefix=True)"
 
     def _watched(self) -> Iterator[bytes]:
         for block in _blocks(self.path):
