@@ -10,11 +10,12 @@ Lines are bytes, so that every encoding passes through unchanged. The rules look
 |---|---|
 | ``files`` | reads blocks of lines from files of any encoding and compression |
 | ``arrays`` | turns a JSON array into lines |
-| ``exports`` | keeps the rows of CSV whole, and reverses a file that is newest first |
+| ``exports`` | keeps the rows of CSV whole, reverses a file that is newest first, and finds a missing date |
 | ``wrappers``, ``rows`` | separate what Docker, Kubernetes, journald and log viewers add from what the service has written |
 | ``places`` | finds the timestamps in a line, and describes where they stand |
 | ``stamps`` | decides which of them is the line's own |
-| ``times`` | reads the ordinary time of a line |
+| ``layouts`` | learns where a source writes its ordinary time |
+| ``times`` | converts a written time to microseconds |
 | ``keys`` | applies the rule above |
 | ``sorting`` | sorts any number of lines in limited memory |
 | ``selecting`` | keeps the records that the user has asked for |

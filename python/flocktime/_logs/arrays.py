@@ -8,6 +8,9 @@ from collections.abc import Iterator
 from itertools import chain
 from typing import Final
 
+from flocktime._logs.places import NAME
+from flocktime._logs.rows import TIME_NAMES, plain_name
+
 _ARRAY: Final = re.compile(rb'\s*\[\s*(?=\{\s*"|"|\]\s*\Z)')
 #: The answer of an API, with the array in a field.
 _ENVELOPE: Final = re.compile(
@@ -25,7 +28,7 @@ _decode: Final = json.JSONDecoder(strict=False).raw_decode
 def as_lines(chunks: Iterator[bytes], max_bytes: int) -> Iterator[bytes]:
     """Yield the chunks of a file, with such an export converted. Whatever is no element of up to ``max_bytes`` is unchanged."""
     first = next(chunks, b"")
-    start = _ARRAY.match(first) or _ENVELOPE.match(first) or _INDENTED.match(first)
+    start = _ARRAY.match(first) or _envelope(first) or _INDENTED.match(first)
     if start is None or _SECOND_LINE.match(first):
         yield from chain([first], chunks)
         return
@@ -42,6 +45,18 @@ def as_lines(chunks: Iterator[bytes], max_bytes: int) -> Iterator[bytes]:
     if rest.strip("} \t\r\n"):
         yield rest.encode("latin-1")
     yield from chunks
+
+
+def _envelope(chunk: bytes) -> re.Match[bytes] | None:
+    """The beginning of an API's answer. An object with a timestamp, time or message of its own is a record instead."""
+    found = _ENVELOPE.match(chunk)
+    if found is None:
+        return None
+    try:
+        names = list(_decode(chunk.decode("latin-1").lstrip())[0])
+    except (ValueError, RecursionError):  # it is longer than the chunk
+        names = re.findall(r'"([^"]+)"\s*:', found[0].decode("latin-1"))
+    return found if {NAME, *TIME_NAMES, "message", "msg"}.isdisjoint(map(plain_name, names)) else None
 
 
 def _elements(text: str, openings: str | tuple[str, ...]) -> tuple[str, str]:

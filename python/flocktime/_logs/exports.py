@@ -1,4 +1,4 @@
-"""Prepares the exports of log viewers: it keeps the rows of CSV whole, and reverses a file that is newest first."""
+"""Prepares a file: keeps the rows of CSV whole, reverses a file that is newest first, and finds a missing date."""
 
 from __future__ import annotations
 
@@ -9,9 +9,10 @@ from tempfile import TemporaryFile
 from typing import Final
 
 from flocktime._logs.files import BLOCK_BYTES, UnreadableLog
-from flocktime._logs.places import first_key, is_traceback, time_of
-from flocktime._logs.stamps import undecorated
-from flocktime._logs.times import Times
+from flocktime._logs.layouts import Layouts, first_time
+from flocktime._logs.places import KEY_BYTES, NO_KEY, first_key, is_traceback, time_of
+from flocktime._logs.stamps import Stamps, undecorated
+from flocktime._logs.times import DAY_US, Times
 from flocktime._logs.wrappers import NO_WRAPPER, Wrapper
 
 #: A row or record that seems to be longer has probably lost its quotation mark or its first line.
@@ -39,16 +40,50 @@ def in_whole_rows(blocks: Iterable[bytes]) -> Iterator[bytes]:
     yield from _block_of(carried)
 
 
-def is_newest_first(block: str, wrapper: Wrapper, near_us: int) -> bool:
-    """Whether the times in a file's first block mostly descend, within each source."""
-    times, latest_us, up, down = Times(None, near_us), dict[str, int](), 0, 0
-    for source, stated, text in zip(*wrapper.split(block), strict=True):
-        if time := times.of_field(stated) or times.of_line(text):
-            us = time[0]
-        elif not is_traceback(text) and (key := first_key(text)):
-            us = time_of(key)
-        else:
-            continue
+def record_times(block: bytes, wrapper: Wrapper, times: Times) -> list[tuple[str, int]]:
+    """The source and the approximate time of the records in a block."""
+    plain = undecorated(block)
+    lines = wrapper.split(plain.decode("latin-1"))
+    if any(lines.times):
+        found = list(map(times.of_field, lines.times))
+        if any(found):
+            return [(source, time[0]) for source, time in zip(lines.sources, found, strict=True) if time]
+    column = Stamps().column("\n".join(lines.texts).encode("latin-1", "replace"))
+    if column.strip():
+        keys = (column[start : start + KEY_BYTES] for start in range(0, len(column), KEY_BYTES))
+        return [(source, time_of(key)) for source, key in zip(lines.sources, keys, strict=True) if key != NO_KEY]
+    found, _ = Layouts(times).read(lines.texts, column)
+    return [(source, time[0]) for source, time in zip(lines.sources, found, strict=True) if time]
+
+
+def dated(blocks: Iterable[bytes], wrapper: Wrapper, times: Times, *, has_ended: bool) -> Iterator[bytes]:
+    """Yield the blocks of a file without years or dates. Before that, move ``times.near_us`` from its end to its beginning.
+
+    With ``has_ended``, that time is when the file was last written, so the file cannot end months later.
+    """
+    trial, first_us, last_us = times.aside(), 0, 0
+    sizes, damage = [], None
+    with TemporaryFile() as file:
+        try:
+            for block in blocks:
+                sizes.append(file.write(block))
+                if records := record_times(block, wrapper, trial):
+                    first_us, last_us = first_us or records[0][1], records[-1][1]
+        except UnreadableLog as error:
+            damage = error
+        period_us = DAY_US if "date" in trial.assumed else 365 * DAY_US
+        limit_us = times.near_us + (min(period_us // 2, 30 * DAY_US) if has_ended else period_us // 2)
+        times.near_us = max(0, first_us + (limit_us - last_us) // period_us * period_us)
+        file.seek(0)
+        yield from map(file.read, sizes)
+    if damage is not None:
+        raise damage
+
+
+def is_newest_first(records: Iterable[tuple[str, int]]) -> bool:
+    """Whether these times mostly descend, within each source."""
+    latest_us, up, down = dict[str, int](), 0, 0
+    for source, us in records:
         before_us, latest_us[source] = latest_us.get(source, us), us
         if us > before_us:
             up += 1
@@ -92,7 +127,7 @@ def _first_lines(block: bytes, wrapper: Wrapper, times: Times) -> list[int]:
         return [
             at
             for at, text in enumerate(lines.texts)
-            if not is_traceback(text) and (first_key(text) or times.of_line(text))
+            if not is_traceback(text) and (first_key(text) or first_time(text, times))
         ]
     described = zip(lines.sources, lines.times, block.split(b"\n"), strict=True)
     return [at for at, (source, time, line) in enumerate(described) if source or time or line.startswith(b"{")]

@@ -12,13 +12,14 @@ import re
 from binascii import hexlify
 from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
-from itertools import chain, count
-from struct import unpack
+from itertools import chain, compress, count
+from struct import Struct, unpack
 from typing import Final
 
 from flocktime._backend import keyed_lines
-from flocktime._logs.exports import in_whole_rows, is_newest_first, oldest_first
-from flocktime._logs.places import KEY_BYTES, NO_KEY, ZERO_KEY, is_traceback, time_of
+from flocktime._logs.exports import dated, in_whole_rows, is_newest_first, oldest_first, record_times
+from flocktime._logs.layouts import Layouts, first_time, learn_zone, looks_logged, times_in
+from flocktime._logs.places import KEY_BYTES, NO_KEY, ZERO_KEY, gaps, is_traceback, time_of
 from flocktime._logs.stamps import Stamps, last_key, undecorated
 from flocktime._logs.times import SECOND_US, Time, Times, has_time_of_day
 from flocktime._logs.wrappers import NO_WRAPPER, CsvRows, Lines, find_wrapper
@@ -29,15 +30,15 @@ _MAX_SOURCES: Final = 10_000
 _AT_ONCE_US: Final = 100_000
 #: How far clock skew may move the neighbours of a line, while the order of the file still counts.
 _SKEW_US: Final = SECOND_US
-#: How much later than its neighbours a line may reach its file.
-_BUFFERED_US: Final = 600 * SECOND_US
-_NUMBERED_ROW: Final = re.compile(r"\d+ +\d{4}-")
-#: So many lines of a source show whether its times follow words.
-_SAMPLE: Final = 20
 #: The lines of a traceback that ``is_traceback`` does not know, such as ``OSError: ...``, whose name begins like a level.
 _ALSO_TRACEBACK: Final = re.compile(
     r"$|Traceback \(|During handling|The above exception|[\w.]+(?:Error|Exception|Interrupt)(?:: |\s*$)"
+    r"|goroutine \d+ |\[signal |created by |exit status \d"
 )
+#: The first line of an error that has further lines without indentation.
+_CRASH: Final = re.compile(r"panic: |fatal error: |Traceback \(|.*\d validation errors? for ")
+#: The bytes of a key from its epoch, its time before 12 zero bits, and a serial number.
+_pack: Final = Struct(">HQxxI").pack
 
 
 class Timeline:
@@ -51,10 +52,12 @@ class Timeline:
         self._is_used = False
         #: Whether an epoch was seen only after ordinary times had been converted.
         self.has_missed_epoch = False
+        self._latest_us = 0
 
     def note(self, column: bytes) -> None:
         """Learn the epochs from some timestamps."""
         first, last = column.lstrip()[:KEY_BYTES], last_key(column, b"")
+        self._latest_us = max(self._latest_us, time_of(last or ZERO_KEY))
         for key in _keys_of(column) if first[:4] != last[:4] else [first]:
             epoch = key[:4]
             if key.strip() and time_of(key) < self._starts_us.get(epoch, 1 << 52):
@@ -62,11 +65,34 @@ class Timeline:
                 self._starts_us = dict(sorted((self._starts_us | {epoch: time_of(key)}).items(), reverse=True))
                 self._first_epoch = min(self._starts_us)
 
+    def end_of(self, written_us: int) -> int:
+        """When a file with this modification time probably ends. Outside the time of the timestamps, it may be a copy."""
+        if not self._starts_us or min(self._starts_us.values()) <= written_us <= self._latest_us:
+            return written_us
+        return self._latest_us
+
     def key(self, us: int) -> bytes:
         """A new key at this time."""
         self._is_used = True
         epoch = self._epoch_at(us) if len(self._starts_us) > 1 else self._first_epoch
         return epoch + hexlify((us << 60 | next(self._serials)).to_bytes(14))
+
+    def column(self, times: Sequence[Time | None], latest: bytes) -> bytes:
+        """The keys of consecutive lines after the key ``latest``. A coarse time does not undo their order."""
+        self._is_used = True
+        epoch, has_epochs = int(self._first_epoch, 16), len(self._starts_us) > 1
+        first = next(index for index, time in enumerate(times) if time)
+        keys, key, latest_us = [], b"", time_of(latest or ZERO_KEY)
+        for time, serial in zip(times[first:], self._serials, strict=False):
+            if time:
+                us, unit_us = time
+                if us > latest_us or us + unit_us <= latest_us:
+                    latest_us = us
+                if has_epochs:
+                    epoch = int(self._epoch_at(us), 16)
+                key = _pack(epoch, latest_us << 12, serial & 0xFFFF_FFFF)
+            keys.append(key)
+        return NO_KEY * first + hexlify(b"".join(keys))
 
     def _epoch_at(self, us: int) -> bytes:
         return next((epoch for epoch, start_us in self._starts_us.items() if start_us <= us), self._first_epoch)
@@ -75,20 +101,18 @@ class Timeline:
 class Source:
     """One process, pod or stream of a file."""
 
-    def __init__(self) -> None:
-        self.stamps = Stamps()
+    def __init__(self, times: Times) -> None:
+        self.stamps, self.layouts, self.times = Stamps(), Layouts(times), times
         #: How many of its records were placed by an ordinary time.
         self.timed = 0
         #: How many of its lines have continued a record, although they seem to have an unknown format.
         self.unread = 0
         #: The key of its latest record, and the time in that record's wrapper.
         self.key, self.began = NO_KEY, ""
-        #: Whether that record has a timestamp or a time in its own text. A line without either is then probably a part of it.
+        #: Whether that record is a crash, or has a timestamp or a time in its own text. Other lines then probably continue it.
         self.is_formatted = False
         #: The wrapper's time and the text of the latest line that has continued a record, and the key of that record.
         self.continued = "", "", NO_KEY
-        #: Whether its format has words before the time.
-        self.has_words_first = False
 
 
 class LogKeys:
@@ -97,7 +121,7 @@ class LogKeys:
     def __init__(self, timeline: Timeline, times: Times) -> None:
         self._timeline, self.times = timeline, times
         self.wrapper = NO_WRAPPER
-        self.sources: dict[str, Source] = defaultdict(Source)
+        self.sources: dict[str, Source] = defaultdict(self._new_source)
         #: The key of the latest line; empty while the file has had neither a timestamp nor a time.
         self.latest = b""
         #: The source of the latest line, and the greatest recent key.
@@ -115,51 +139,70 @@ class LogKeys:
             blocks = in_whole_rows(chain([first] if has_rows else [], blocks))
         else:
             blocks = chain([first], blocks)
-        if is_newest_first(_text(first), self.wrapper, self.times.near_us):
+        written_us = self.times.near_us
+        self.times.near_us = self._timeline.end_of(written_us)
+        trial = self.times.aside()
+        if is_newest_first(record_times(first, self.wrapper, trial)):
             blocks = oldest_first(blocks, self.wrapper, self.times.near_us)
+        if trial.assumed & {"year", "date"}:
+            blocks = dated(blocks, self.wrapper, self.times, has_ended=self.times.near_us == written_us)
         for block in blocks:
-            column = self._plain_column(block) if self.wrapper is NO_WRAPPER else self._wrapped_column(block)
+            column = self._column(undecorated(block))
             # The lines before the first record stay right before it.
             before = self.latest or column.lstrip()[:KEY_BYTES] or ZERO_KEY
             self.latest = last_key(column, self.latest)
             yield keyed_lines(block, column, before, prefix)
 
-    def _plain_column(self, block: bytes) -> bytes:
-        source, plain = self.sources[""], undecorated(block)
-        column = source.stamps.column(plain)
-        self._timeline.note(column)
-        if b" " in column:
-            lines = NO_WRAPPER.split(plain.decode("latin-1"))
-            self._study(source, column, lines, range(len(lines.texts)))
-            if not source.stamps.latest:
-                return self._ordinary_column(source, lines.texts)
-            # Tracebacks repeat their lines, so each text is examined only once.
-            others = Counter(chain.from_iterable(lines.texts[start:end] for start, end in _gaps(column)))
-            if any(self.times.of_line(text, source.has_words_first) for text in others):
-                return self._completed(_keys_of(column), lines)
-            source.unread += sum(repeats for text, repeats in others.items() if _is_unread(text))
-        source.key = self._greatest = last_key(column, source.key)
-        return column  # the usual case: lines without a timestamp only continue their records
+    def _new_source(self) -> Source:
+        """Sources are read one after another, so each must pass midnight and the end of summer time by itself."""
+        times = self.times if self.wrapper is NO_WRAPPER else self.times.aside()
+        times.assumed = self.times.assumed
+        return Source(times)
 
-    def _ordinary_column(self, source: Source, texts: Sequence[str]) -> bytes:
-        """The column of a plain file without timestamps, such as an access log. ``_fill`` would take much longer."""
-        of_line, key_at = self.times.of_line, self._timeline.key
-        keys, latest = [], source.key
-        for text in texts:
-            if time := of_line(text, source.has_words_first):
-                key = key_at(time[0])
-                latest = key if key > latest else self._placed(time, source, (latest,), NO_KEY)
-                source.timed += 1
-            elif _is_unread(text):
-                source.unread += 1
-            keys.append(latest)
-        source.key = self._greatest = latest
+    def _column(self, block: bytes) -> bytes:
+        """The key of each line. A line that continues the line before it may have none."""
+        if self.wrapper is NO_WRAPPER:
+            source = self.sources[""]
+            column, own, texts = self._read(source, block, ())
+            timed = len(own) - own.count(None)
+            if not timed or not source.stamps.latest:  # no time must be fitted between timestamps
+                if timed:
+                    column = self._timeline.column(own, self.latest)
+                    source.timed += timed
+                source.key = self._greatest = last_key(column, source.key)
+                return column
+            keys, lines = _keys_of(column), Lines([""] * len(texts), [""] * len(texts), texts)
+        else:
+            keys, own, lines = self._read_sources(self.wrapper.split(block.decode("latin-1")))
+        done = 0
+        for start, end in gaps(b"".join(keys)[::KEY_BYTES]):
+            self._note_records(keys, lines, done, start)
+            self._fill(keys, own, lines, start, end)
+            done = end
+        self._note_records(keys, lines, done, len(keys))
         return b"".join(keys)
 
-    def _wrapped_column(self, block: bytes) -> bytes:
+    def _read(self, source: Source, block: bytes, stated: Sequence[str]) -> tuple[bytes, list[Time | None], list[str]]:
+        """The timestamps, the own times and the texts of a source's lines. ``stated`` has the times of their wrapper."""
+        column = source.stamps.column(block)
+        self._timeline.note(column)
+        if b" " not in column and self.wrapper is NO_WRAPPER:  # only the last timestamp matters to what follows
+            source.layouts.read([""], column[-KEY_BYTES:])
+            return column, [], []
+        texts = block.decode("latin-1").split("\n")
+        if stamped := column.lstrip():
+            index = (len(column) - len(stamped)) // KEY_BYTES
+            learn_zone(self.times, stated[index] if any(stated) else texts[index], time_of(stamped))
+        source.times.zone = self.times.zone
+        own, others = source.layouts.read(texts, column)
+        repeats = Counter(texts[index] for index in others if not stated or not stated[index])
+        source.unread += sum(number for text, number in repeats.items() if _is_unread(text))
+        return column, own, texts
+
+    def _read_sources(self, lines: Lines) -> tuple[list[bytes], list[Time | None], Lines]:
+        """The timestamps and the own times of wrapped lines, and these lines with a source for each."""
         if len(self.sources) > _MAX_SOURCES:
             self.sources.clear()
-        lines = self.wrapper.split(_text(block))
         names, name = list(lines.sources), self._name
         indexes_of = defaultdict[str, list[int]](list)
         for index, stated in enumerate(lines.sources):
@@ -169,35 +212,17 @@ class LogKeys:
                 names[index] = name
             indexes_of[name].append(index)
         self._name, keys = name, [NO_KEY] * len(names)
+        own: list[Time | None] = [None] * len(names)
+        has_times = any(lines.times)
         for name, indexes in indexes_of.items():
-            texts = "\n".join([lines.texts[index] for index in indexes])
-            column = self.sources[name].stamps.column(undecorated(texts.encode("latin-1", "replace")))
-            self._timeline.note(column)
-            self._study(self.sources[name], column, lines, indexes)
+            block = undecorated("\n".join([lines.texts[index] for index in indexes]).encode("latin-1", "replace"))
+            outer = [lines.times[index] for index in indexes] if has_times else ()
+            column, times, _ = self._read(self.sources[name], block, outer)
             for index, key in zip(indexes, _keys_of(column), strict=True):
                 keys[index] = key
-        return self._completed(keys, lines._replace(sources=names))
-
-    def _study(self, source: Source, column: bytes, lines: Lines, indexes: Sequence[int]) -> None:
-        """Learn how to read the times of a source, from its lines at these indexes and their timestamps."""
-        if stamped := column.lstrip():
-            index = indexes[(len(column) - len(stamped)) // KEY_BYTES]
-            self.times.learn_zone(lines.times[index] or lines.texts[index], time_of(stamped))
-            source.has_words_first = False
-        elif not source.stamps.latest and not source.timed and not lines.times[indexes[0]]:
-            sample = [lines.texts[index] for index in indexes[:_SAMPLE] if not is_traceback(lines.texts[index])]
-            after_words = [text for text in sample if not self.times.of_line(text) and self.times.of_line(text, True)]
-            source.has_words_first = 2 * len(after_words) > len(sample)
-
-    def _completed(self, keys: list[bytes], lines: Lines) -> bytes:
-        """The column in which the lines without a timestamp have their keys too."""
-        done = 0
-        for start, end in _gaps(b"".join(keys)):
-            self._note_records(keys, lines, done, start)
-            self._fill(keys, lines, start, end)
-            done = end
-        self._note_records(keys, lines, done, len(keys))
-        return b"".join(keys)
+            for index, time in zip(compress(indexes, times), filter(None, times), strict=True):
+                own[index] = time
+        return keys, own, lines._replace(sources=names)
 
     def _note_records(self, keys: list[bytes], lines: Lines, start: int, end: int) -> None:
         """Remember the latest record of each source, in a run of lines that have timestamps."""
@@ -206,52 +231,60 @@ class LogKeys:
             source.key, source.began, source.is_formatted = keys[index], lines.times[index], True
         self._greatest = max([self._greatest, *keys[start:end]])
 
-    def _fill(self, keys: list[bytes], lines: Lines, start: int, end: int) -> None:
+    def _fill(self, keys: list[bytes], own: list[Time | None], lines: Lines, start: int, end: int) -> None:
         """Give keys to a run of lines that have no timestamps."""
-        sources, of_line = self.sources, self.times.of_line
+        sources = self.sources
         previous, greatest = keys[start - 1] if start else self.latest or NO_KEY, self._greatest
         following = keys[end] if end < len(keys) else NO_KEY
-        around = previous, following
-        for index, name, stated, text in zip(count(start), *(each[start:end] for each in lines)):
-            source = sources[name]
-            time = self._of_wrapped(source, stated, text) if stated else of_line(text, source.has_words_first)
-            if time and (stated or not source.stamps.latest or not _is_data(text, time[0], *around)):
-                greatest = source.key = self._placed(time, source, (greatest, previous), following)
+        for index, name, stated in zip(count(start), lines.sources[start:end], lines.times[start:end]):
+            source, time = sources[name], own[index]
+            if stated or source.began:
+                time = self._of_wrapped(source, time, lines, index)
+            if time:
+                key = self._placed(time, source, (greatest, previous), following)
+                previous = keys[index] = greatest = source.key = key
                 source.timed += 1
-            elif name and not source.timed and not source.stamps.latest:
-                # A source without any time: its lines keep their order among the others.
-                source.key = (
-                    _after(max(source.key, previous)) if source.key == NO_KEY or not _is_part(text) else source.key
-                )
-            if not time and not stated and _is_unread(text):
-                source.unread += 1
+                continue
+            is_untimed = name and not source.timed and not source.stamps.latest
+            if is_untimed and (source.key == NO_KEY or not _is_part_at(source, lines, index)):
+                source.key, source.is_formatted = (
+                    _after(max(source.key, previous)),
+                    False,
+                )  # it keeps its place in the file
+            if is_untimed and _CRASH.match(lines.texts[index]):
+                source.is_formatted = True
             previous = keys[index] = source.key
-            if previous > greatest:  # noqa: PLR1730  # ``max`` takes five times as long
-                greatest = previous
+            greatest = max(greatest, previous)
         self._greatest = greatest
 
-    def _of_wrapped(self, source: Source, stated: str, text: str) -> Time | None:
-        """The time of a line whose wrapper states one. ``None``: it continues the latest record of its source."""
-        outer, own = self.times.of_field(stated), self.times.of_line(text)
-        if outer is not None and own is None and self._continues(source, outer, text):
+    def _of_wrapped(self, source: Source, own: Time | None, lines: Lines, index: int) -> Time | None:
+        """The time of a line in a source whose wrapper states times. ``None``: it continues the latest record."""
+        stated, text = lines.times[index], lines.texts[index]
+        if not stated:
+            is_record = (own or not source.stamps.latest) and looks_logged(text)
+            return first_time(text, self.times) if is_record else None
+        outer = self.times.of_field(stated)
+        if outer is not None and own is None and self._continues(source, outer[0], lines, index):
             source.continued = stated, text, source.key
+            source.is_formatted |= _CRASH.match(text) is not None
             return None
-        source.began, source.is_formatted = stated, own is not None
-        if outer is None or (own is not None and own[1] < outer[1] and abs(own[0] - outer[0]) < outer[1] + _SKEW_US):
-            return own
-        return outer
+        source.began, source.is_formatted = stated, own is not None or _CRASH.match(text) is not None
+        if outer is None or own is None:
+            return outer or own
+        if "date" in self.times.assumed:  # the wrapper knows it best
+            own = first_time(text, self.times.aside(outer[0])) or own
+        (us, unit_us), (outer_us, outer_unit_us) = own, outer
+        is_more_precise = unit_us < outer_unit_us and abs(us - outer_us) < outer_unit_us + _SKEW_US
+        return own if is_more_precise else outer
 
-    def _continues(self, source: Source, time: Time, text: str) -> bool:
-        began = self.times.of_field(source.began)
-        if began is None:
-            return False
+    def _continues(self, source: Source, us: int, lines: Lines, index: int) -> bool:
         stated, before, key = source.continued
-        latest = key == source.key and self.times.of_field(stated)
-        if latest and (text[:1].isspace() or (before[:1].isspace() and _is_part(text))):
-            return abs(time[0] - latest[0]) <= SECOND_US
-        if _is_part(text):
-            return abs(time[0] - began[0]) <= SECOND_US
-        return (source.is_formatted or bool(latest and before[:1].isspace())) and abs(time[0] - began[0]) <= _AT_ONCE_US
+        is_part, follows_indented = _is_part_at(source, lines, index), key == source.key and before[:1].isspace()
+        if not (is_part or source.is_formatted or follows_indented):
+            return False
+        is_in_traceback = is_part and key == source.key and (follows_indented or lines.texts[index][:1].isspace())
+        since = self.times.of_field(stated if is_in_traceback else source.began)
+        return since is not None and abs(us - since[0]) <= (SECOND_US if is_part else _AT_ONCE_US)
 
     def _placed(self, time: Time, source: Source, earlier: tuple[bytes, ...], following: bytes) -> bytes:
         """The key of an ordinary time. It keeps the line after the ``earlier`` keys of its file and before the next timestamp,
@@ -259,9 +292,8 @@ class LogKeys:
         """
         us, unit_us = time
         until_us = us + unit_us
-        if unit_us >= SECOND_US and (
-            source.began or source.stamps.latest
-        ):  # other files may list one source after another
+        # Other files may list one source after another.
+        if unit_us >= SECOND_US and (source.began or source.stamps.latest):
             until_us += _SKEW_US
             if following != NO_KEY and 0 <= us - time_of(following) <= _SKEW_US:
                 us = max(0, time_of(following) - 1)
@@ -276,11 +308,11 @@ class LogKeys:
         return key
 
 
-def _is_data(text: str, us: int, before: bytes, after: bytes) -> bool:
-    """Whether the time of a line between these two timestamps belongs to a message, as in a table that a service has logged."""
-    if NO_KEY < before <= after and not time_of(before) - _BUFFERED_US <= us <= time_of(after) + _BUFFERED_US:
+def _is_part_at(source: Source, lines: Lines, index: int) -> bool:
+    """Whether a line is a part of a traceback, or heads an indented line within an error, as a function does in Go's panic."""
+    if source.is_formatted and index + 1 < len(lines.texts) and lines.texts[index + 1][:1].isspace():
         return True
-    return _NUMBERED_ROW.match(text) is not None
+    return _is_part(lines.texts[index])
 
 
 def _is_part(text: str) -> bool:
@@ -289,16 +321,13 @@ def _is_part(text: str) -> bool:
 
 def _is_unread(text: str) -> bool:
     """Whether a line that has got no time shows signs of an unknown format: a time of day, or a prefix before a traceback."""
-    return (has_time_of_day(text) or '  File "' in text) and not _is_part(text)
+    if not (has_time_of_day(text) or '  File "' in text) or _is_part(text):
+        return False
+    return looks_logged(text) or all(layout.kind == "words" for layout in times_in(text))
 
 
 def _after(key: bytes) -> bytes:
     return key if key == NO_KEY else min(int(key, 16) + 1, (1 << 128) - 1).to_bytes(16).hex().encode()
-
-
-def _gaps(column: bytes) -> Iterator[tuple[int, int]]:
-    """The start and the end of each run of lines without a key."""
-    return (gap.span() for gap in re.finditer(b" +", column[::KEY_BYTES]))
 
 
 def _keys_of(column: bytes) -> list[bytes]:

@@ -19,12 +19,12 @@ ZERO_KEY: Final = b"0" * KEY_BYTES
 
 _TEXT: Final = r"[0-9]{5}_[0-9-]{10}T[0-9:.]{15}Z_[0-9]{4}_[0-9a-f]{12}"
 #: Trace ids and checksums have 32 digits too, but only one in 5,000 has an epoch below 16 and a time after 1996.
-_HEX: Final = r"000[0-9a-f][3-9a-f][0-9a-f]{27}"
-_TIMESTAMP: Final = f"({_TEXT}|{_HEX})(?![0-9A-Za-z])"
+HEX: Final = r"000[0-9a-f][3-9a-f][0-9a-f]{27}"
+_TIMESTAMP: Final = f"({_TEXT}|{HEX})(?![0-9A-Za-z])"
 _ANYWHERE: Final = re.compile(f"(?<![0-9A-Za-z]){_TIMESTAMP}")
 _WHOLE: Final = re.compile(_TIMESTAMP).fullmatch
 #: A field of logfmt. Its value may be quoted, and may then contain text that looks like another field.
-_FIELD: Final = re.compile(r'(?<!\S)([\w.@-]+)=("(?:[^"\\]|\\.)*"?|\S*)', re.ASCII)
+FIELD: Final = re.compile(r'(?<!\S)([\w.@-]+)=("(?:[^"\\]|\\.)*"?|\S*)', re.ASCII)
 
 #: How lines begin. The first pattern that matches counts. Lines of one format begin alike, and differ from tracebacks.
 _BEGINNINGS: Final = {
@@ -96,6 +96,11 @@ def time_of(key: bytes) -> int:
     return int(key[4:17], 16)
 
 
+def gaps(marks: bytes) -> Iterator[tuple[int, int]]:
+    """The start and the end of each run of lines without a key. ``marks`` has the first byte of each line's key."""
+    return (gap.span() for gap in re.finditer(b"  *", marks))
+
+
 def is_traceback(line: str) -> bool:
     """Whether a line looks like a part of a traceback."""
     return _beginning(line) == "traceback"
@@ -120,7 +125,7 @@ def evident_places(line: str, found: dict[Place, bytes]) -> list[Place]:
     places = [place for place in found if place == START or place.is_named]
     if any(place.kind == "logfmt" for place in places):
         # That field is a part of a message if the line has a later timestamp outside all fields.
-        latest = max((_key(each[1]) or b"" for each in _ANYWHERE.finditer(_FIELD.sub("", line))), default=b"")
+        latest = max((_key(each[1]) or b"" for each in _ANYWHERE.finditer(FIELD.sub("", line))), default=b"")
         return [place for place in places if place == START or found[place] >= latest]
     return places
 
@@ -155,6 +160,6 @@ def _of_text(line: str) -> Iterator[tuple[Place, str]]:
         yield Place("first", (beginning, line[first.start() - 1])), first[1]
     if last.start() > 0 and not line[last.end() :].strip(" \r])>"):
         yield Place("end", (line[last.start() - 1],)), last[1]
-    for field in _FIELD.finditer(line):
+    for field in FIELD.finditer(line):
         if value := _WHOLE(field[2].strip("\"'")):
             yield Place("logfmt", (field[1],)), value[1]

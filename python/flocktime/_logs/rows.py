@@ -7,11 +7,14 @@ import re
 from collections import Counter
 from collections.abc import Iterable, Sequence
 from functools import lru_cache
+from itertools import pairwise
 from typing import Any, Final
 
-from flocktime._logs.places import NAME, first_key, is_timestamp
+from flocktime._logs.places import FIELD, KEY_BYTES, NAME, first_key, is_timestamp
+from flocktime._logs.times import SECOND_US, Times
 
-#: The fields of a row, by their plain names. Of fields with one name, the outermost counts.
+#: The fields of a row, by their plain names. Of fields with one name, the outermost counts. A field that may be the row's
+#: time is also there under its path, such as ``/job/timestamp``.
 Fields = dict[str, str]
 
 #: In the order of preference.
@@ -36,6 +39,8 @@ _SOURCE_NAMES: Final = (
     *("host", "hostname", "service", "servicename", "app", "pod", "podname", "container", "containername"),
     *("logstream", "logstreamname", "syslogidentifier", "pid", "filename", "stream"),
 )
+_LOGFMT: Final = re.compile(r"[\w.]+=")
+_decode: Final = json.JSONDecoder(strict=False, parse_float=str, parse_int=str, object_pairs_hook=tuple).decode
 
 
 @lru_cache(maxsize=4096)
@@ -50,33 +55,69 @@ def fields_of_json(line: str) -> Fields | None:
     if not line.startswith("{"):
         return None
     try:
-        objects: list[tuple[str, Any]] = [("", json.loads(line, strict=False, parse_float=str))]
+        objects: list[tuple[str, Any]] = [("", _decode(line))]
     except (ValueError, RecursionError):
         return None
     fields: Fields = {}
     for parent, members in objects:  # the list grows
-        for name, value in members.items():
-            if isinstance(value, dict):
-                objects.append((name, value))
-            elif isinstance(value, str | int):
-                fields.setdefault(plain_name(f"{parent}.name" if name == "name" else name), str(value))
+        for name, value in members:
+            if isinstance(value, str):
+                plain = plain_name(f"{parent.rpartition('/')[2]}.name" if name == "name" else name)
+                fields.setdefault(plain, value)
+                if plain in TIME_NAMES:
+                    fields.setdefault(f"{parent}/{name}", value)
+            elif isinstance(value, tuple):
+                objects.append((f"{parent}/{name}", value))
             elif name == "MESSAGE" and isinstance(value, list):  # the journal's form of text with colours
                 fields["message"] = "".join(chr(byte) for byte in value if byte in range(256))
     return fields
 
 
+def fields_of_logfmt(line: str) -> Fields:
+    """The fields of a line of logfmt that may be its time."""
+    if not _LOGFMT.match(line):
+        return {}
+    pairs = reversed(FIELD.findall(re.sub(r"='?([\d/-]{10} \d\d:[^\s']+)'?", r'="\1"', line)))
+    return {f"/{name}": value.strip("\"'") for name, value in pairs if plain_name(name) in TIME_NAMES}
+
+
+def times_of(fields: Fields) -> dict[str, str]:
+    """The written times of a row, by their paths. A shorter value than ``1:00:00`` is probably a duration."""
+    times = {path: value for path, value in fields.items() if path[:1] == "/" and len(value) >= len("1:00:00")}
+    if date := fields.get("date") or fields.get("/date"):
+        return {path: f"{date} {time}" if re.match(r"\d\d?:", time) else time for path, time in times.items()}
+    return times
+
+
+def time_paths(rows: Sequence[Fields]) -> list[str]:
+    """The paths of the fields with times. The logger's own comes first: it is in most rows, in order, and not nested."""
+    written = [times_of(fields) for fields in rows]
+
+    def rank(path: str) -> tuple[int, ...]:
+        times = Times(None, 10**9 * SECOND_US)
+        seconds = [time[0] // SECOND_US for row in written if (time := times.of_field(row.get(path, "")))]
+        up, down = sum(a < b for a, b in pairwise(seconds)), sum(a > b for a, b in pairwise(seconds))
+        is_shuffled = 8 * min(up, down) > len(seconds)
+        name = plain_name(path.rpartition("/")[2])
+        preference = (*TIME_NAMES, name).index(name)
+        return -len(seconds), "date" in times.assumed, is_shuffled, path.count("/"), "@" not in path, preference
+
+    return sorted({path: None for row in written for path in row}, key=rank)
+
+
 def stamp_names(rows: Sequence[Fields]) -> list[str]:
     """The names of the fields that contain a row's own timestamp: ``flocktime``, and any that has a timestamp in most rows."""
-    counts = Counter(name for fields in rows for name, value in fields.items() if is_timestamp(value))
+    found = [(name, value) for fields in rows for name, value in fields.items() if is_timestamp(value)]
+    ids = {pair for pair, count in Counter(found).items() if len(pair[1]) == KEY_BYTES and 2 * count > len(rows) > 1}
+    counts = Counter(name for name, value in found if (name, value) not in ids)
     return [NAME, *(name for name, count in counts.most_common() if 2 * count > len(rows))]
 
 
-def described(fields: Fields, stamps: Iterable[str]) -> tuple[str, str, str]:
+def described(fields: Fields, stamps: Iterable[str], paths: Iterable[str]) -> tuple[str, str, str]:
     """The source of a row, its time, and the first line of its text. The text is the row's timestamp, if a field has one."""
     source = " ".join([fields[name] for name in _SOURCE_NAMES if name in fields])
-    time = next((fields[name] for name in TIME_NAMES if fields.get(name)), "")
-    if "date" in fields and re.match(r"\d\d?:", time):
-        time = f"{fields['date']} {time}"
+    times = times_of(fields)
+    time = next((times[path] for path in (*paths, *times) if path in times), "")
     text = next((fields[name] for name in stamps if is_timestamp(fields.get(name, ""))), None)
     if text is None:
         text = next((fields[name] for name in TEXT_NAMES if name in fields), None)

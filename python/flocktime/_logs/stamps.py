@@ -15,7 +15,9 @@ from itertools import pairwise
 from typing import Final, NamedTuple
 
 from flocktime._backend import keys_in_place
+from flocktime._logs.layouts import first_time
 from flocktime._logs.places import (
+    HEX,
     KEY_BYTES,
     NO_KEY,
     START,
@@ -24,9 +26,12 @@ from flocktime._logs.places import (
     ZERO_KEY,
     Place,
     evident_places,
+    first_key,
     is_traceback,
+    time_of,
     timestamps_in,
 )
+from flocktime._logs.times import DAY_US, Times
 
 #: So many lines of a block show the usual place.
 _SAMPLE: Final = 200
@@ -38,6 +43,8 @@ _MAJORITY: Final = 4
 _RICH: Final = re.compile(rb"^(?:\[[^\]\n]{8,30}\]| {8}) +[A-Z]{4,8} +(\d{5}_\d{4}-\S+).*(?=\n +(\S+)|)", re.MULTILINE)
 #: The search for this part of a timestamp is much faster than the search for ``_RICH``.
 _START_OF_DATE: Final = re.compile(rb"_\d{4}-")
+_HEX: Final = re.compile(HEX.encode())
+_OTHER_ID: Final = re.compile(rb"\b(?!000)[0-9a-f]{32}\b")
 _TIME_OF_DAY: Final = re.compile(r"\d:\d\d:\d\d")
 #: Colours of a terminal, a byte-order mark where files were joined, and the zeros of a file that was truncated while it was open.
 _DECORATION: Final = re.compile(rb"\x1b\[[0-9;]*[A-Za-z]|\xef\xbb\xbf|\x00+")
@@ -70,6 +77,9 @@ class Stamps:
         if self._is_rich:
             block = _RICH.sub(lambda found: (found[1] + (found[2] or b""))[:TEXT_BYTES], block)
         certain, undecided = keys_in_place(block, *self._usual.described())
+        if ids := self._ids(block, [line for _, line in undecided], last_key(certain, self.latest)):
+            block = _HEX.sub(lambda found: b"id" if found[0] in ids else found[0], block)
+            certain, undecided = keys_in_place(block, *self._usual.described())
         # The usual place is unknown at first, and changes with the format.
         if undecided and len(undecided) > _MAJORITY * (len(certain) // KEY_BYTES - certain.count(NO_KEY)):
             usual = _usual_place(block, self._usual)
@@ -88,6 +98,28 @@ class Stamps:
             self._add_other_formats(column, others)
         self.latest = last_key(bytes(column), self.latest)
         return bytes(column)
+
+    def _ids(self, block: bytes, lines: list[bytes], known: bytes) -> set[bytes]:
+        """The hexadecimal values that have only the shape of a timestamp, as one random id in 5,000 has.
+
+        Evidence for a timestamp is its place, or another timestamp within a month. The only value of a short log counts too,
+        unless it is repeated or contradicts the ordinary time of its line.
+        """
+        lone = {value: line for line in lines for value in _HEX.findall(line)}
+        for a, b in pairwise(sorted({*lone, known or ZERO_KEY})):
+            if a[:4] == b[:4] and time_of(b) - time_of(a) < 30 * DAY_US:
+                lone.pop(a, None)
+                lone.pop(b, None)
+        ids = set()
+        for value, line in lone.items():
+            text = line.decode("latin-1")
+            if any(key == value and (at.is_named or at == self._usual) for at, key in timestamps_in(text).items()):
+                continue
+            time = first_time(text, Times(None, time_of(value)))
+            is_contradicted = time is not None and abs(time[0] - time_of(value)) > DAY_US
+            if is_contradicted or block.count(value) > line.count(value) or _OTHER_ID.search(block):
+                ids.add(value)
+        return ids
 
     def _add_other_formats(self, column: bytearray, lines: list[_Line]) -> None:
         """Give keys to the lines that begin a record, although they have no timestamp in the usual place."""
@@ -139,6 +171,13 @@ class Stamps:
 def _put(column: bytearray, line: _Line, key: bytes) -> None:
     if key != ZERO_KEY:  # a line from while the clock failed stays where it is
         column[line.start : line.start + KEY_BYTES] = key
+
+
+def contains_timestamp(block: bytes) -> bool:
+    """Whether a block has a timestamp in any place. A random id does not count."""
+    lines = [line for _, line in keys_in_place(undecorated(block), *UNKNOWN.described())[1][:_SAMPLE]]
+    ids = Stamps()._ids(block, lines, b"")
+    return any(first_key(line.decode("latin-1")) not in (None, *ids) for line in lines)
 
 
 def undecorated(block: bytes) -> bytes:

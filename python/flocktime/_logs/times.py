@@ -1,7 +1,6 @@
-"""Reads the ordinary time that a line or its wrapper states.
+"""Converts written times to microseconds, and supplies a missing zone, year or date.
 
-``replay.formats._wall_times`` knows the formats, but takes too long for each line. So it is asked once for each shape of a line's
-beginning, and once for each minute.
+``replay.formats._wall_times`` knows the formats, but takes too long for each line. So it is asked once for each minute.
 """
 
 from __future__ import annotations
@@ -11,146 +10,132 @@ from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from functools import lru_cache
 from typing import Final
 
-from flocktime._logs import rows
-from flocktime._logs.places import is_traceback
-from flocktime.replay.formats._wall_times import exact_time, find_time, is_zone, start_of_time
+from flocktime.replay.formats._wall_times import exact_time, is_zone
 
 #: Microseconds since 1970, and the value of the last digit in microseconds.
 Time = tuple[int, int]
 
 SECOND_US: Final = 1_000_000
+HOUR_US: Final = 3600 * SECOND_US
+DAY_US: Final = 24 * HOUR_US
 #: A time after so many characters belongs to the message.
 _SEARCHED: Final = 300
-#: From the minutes on. The groups are the seconds, their fraction, and what may follow: AM or PM, a zone, a year.
-_SECONDS: Final = re.compile(
-    r":\d\d:(\d\d)(?:[.,](\d{1,6})\d*+|(?!:?\d))"
-    r"(?: (?:GMT|UTC)(?=[+-]\d\d))?( ?[+-]\d\d(?::?\d\d)?\b|Z|(?: [A-Z]{2,4}\b)?(?: 20\d\d\b(?!-))?)",
-    re.ASCII,
+#: The groups are the seconds, their fraction, and what may follow: AM or PM, a zone, a year.
+SECONDS: Final = (
+    r"(\d\d)(?:[.,](\d{1,6})\d*+|(?!:?\d))"
+    r"(?: (?:GMT|UTC)(?=[+-]\d\d))?( ?[+-]\d\d(?::?\d\d)?\b|Z|(?: [A-Z]{2,4}\b)?(?: 20\d\d\b(?!-))?)"
 )
+_SECONDS: Final = re.compile(rf":\d\d:{SECONDS}", re.ASCII)
 _UNITS_US: Final = tuple(10 ** (6 - digits) for digits in range(7))
-_SINCE_1970: Final = re.compile(r"\[?(?:(?:ts|time)=)?(1\d{9}(?:\.\d{3,9}|\d{3}|\d{6}|\d{9}))\b", re.ASCII)
-#: Other fields may have a date too.
-_LOGFMT: Final = re.compile(
-    r'(?:(?!ts=|time=|timestamp=)[\w.]+=(?>"(?:[^"\\]|\\.)*+"|\S*+) )+?(?:ts|time|timestamp)=("[^"]+:[^"]+"|\S+:\S+)',
-    re.ASCII,
-)
-_ENDS_WITH_DATE: Final = re.compile(r"2011[-/.]11?[-/.]11?[_T]$")
-_ONE_DIGIT: Final = bytes.maketrans(b"0123456789", b"1" * 10)
+SINCE_1970: Final = r"1\d{9}(?:\.\d+|(?:\d{3}){0,3})\b"
+_is_number: Final = re.compile(SINCE_1970, re.ASCII).fullmatch
+_exact_time: Final = lru_cache(maxsize=256)(exact_time)
 _MAX_MINUTES: Final = 10_000
 #: All time zones are multiples of this.
 _QUARTER_US: Final = 900 * SECOND_US
+#: A difference up to this comes from threads, buffers or clock skew.
+_JITTER_US: Final = 180 * SECOND_US
 
 
 class Times:
     """Reads the times of one file.
 
     Args:
-        zone: the zone of times that state none. With ``None``, it is UTC until ``learn_zone`` finds another.
-        near_us: the missing year or date of a time is chosen so that the time is nearest to this.
+        zone: the zone of times that state none, until ``learn_offset`` finds another. ``None`` means UTC.
+        near_us: the missing year or date of the first time is chosen so that the time is nearest to this.
+        is_zone_fixed: whether the user has given the zone for this very file, so that no other is learnt.
     """
 
-    def __init__(self, zone: tzinfo | None, near_us: int) -> None:
+    def __init__(self, zone: tzinfo | None, near_us: int, *, is_zone_fixed: bool = False) -> None:
         self.zone, self.is_zone_given, self.near_us = zone or UTC, zone is not None, near_us
+        self._is_zone_fixed = is_zone_fixed
         #: What the times have left open so far: ``"zone"``, ``"year"``, ``"date"``, or the ``"order"`` of day and month.
         self.assumed: set[str] = set()
         self._minutes: dict[tuple[str, str], int | None] = {}
-        #: How the latest line began up to its seconds, and the date and minute in that. Most lines begin like the previous one.
-        self._head = "", False
-        self._minute: str | None = None
-        #: The latest time as text and as a value. A busy log repeats it many times.
-        self._written, self._time = "", (0, 0)
+        #: The minute that was converted last; 0 before the first.
+        self._previous_us = 0
+        self._has_date = False
 
-    def of_line(self, line: str, anywhere: bool = False) -> Time | None:
-        """The time that a logger wrote before its message. With ``anywhere``, the time may also follow words."""
-        if line[:1] == "{" and (fields := rows.fields_of_json(line)):
-            return self.of_field(rows.described(fields, ())[1])
-        found = _SECONDS.search(line, 0, _SEARCHED)
-        if found is None:
-            number = _SINCE_1970.match(line)
-            return None if number is None else self.of_field(number[1])
-        head = line[: found.start(1)]
-        if "=" in head and (field := _LOGFMT.match(line)):
-            return self.of_field(field[1])
-        if (head, anywhere) != self._head:
-            start = _start(head.encode("latin-1", "replace").translate(_ONE_DIGIT), anywhere)
-            self._head, self._minute = (head, anywhere), None if start is None else head[start:]
-        return None if self._minute is None else self._read(self._minute, found)
+    def aside(self, previous_us: int = 0) -> Times:
+        """A reader for times that may be data, and must therefore not influence this reader."""
+        times = Times(self.zone, previous_us or self.near_us, is_zone_fixed=self._is_zone_fixed)
+        times._previous_us = previous_us
+        return times
 
     def of_field(self, text: str) -> Time | None:
         """The time in a text that contains nothing else."""
         if found := _SECONDS.search(text, 0, _SEARCHED):
-            return self._read(text[: found.start(1)], found)
+            return self.of_parts(text[: found.start(1)], *found.groups(""))
+        if _is_number(text):
+            return self.of_parts("", text[:10], text[10:].lstrip(".")[:6], "")
         if not text:
             return None
-        written = exact_time(f"{text}00" if re.fullmatch(r"\d{10}\.\d\d?", text) else text)
+        written = exact_time(text)
         return None if written.problem or written.missing else (written.us, written.unit_us)
 
-    def learn_zone(self, text: str, true_us: int) -> None:
-        """Compare the time at the start of a text with the timestamp of the same line, as in the output of journalctl."""
-        self.near_us = true_us
-        in_utc = Times(UTC, true_us)
-        time = in_utc.of_line(text)
-        if self.is_zone_given or time is None or "zone" not in in_utc.assumed:
-            return
-        quarters = round((time[0] - true_us) / _QUARTER_US)
-        if abs(quarters) <= 4 * 14 and (zone := timezone(timedelta(minutes=15 * quarters))) != self.zone:
-            self.zone, self._written = zone, ""
-            self._minutes.clear()
-
-    def _read(self, minute: str, found: re.Match[str]) -> Time | None:
-        written = minute + found[0]
-        if written == self._written:
-            return self._time
-        seconds, fraction, rest = found.groups("")
+    def of_parts(self, minute: str, seconds: str, fraction: str, rest: str) -> Time | None:
+        """The time from a date with its minute, and the groups of ``SECONDS``. Without a minute, they count from 1970."""
         try:
             minute_us = self._minutes[minute, rest]
         except KeyError:
             if len(self._minutes) >= _MAX_MINUTES:
                 self._minutes.clear()
-            minute_us = self._minutes[minute, rest] = self._minute_us(minute, rest)
+            minute_us = self._minutes[minute, rest] = self._minute_us(minute, rest) if minute else 0
         if minute_us is None:
             return None
         unit_us = _UNITS_US[len(fraction)]
-        self._written, self._time = written, (minute_us + int(seconds + fraction) * unit_us, unit_us)
-        return self._time
+        return minute_us + int(seconds + fraction) * unit_us, unit_us
+
+    def learn_offset(self, offset_us: int) -> None:
+        """Take the zone from a line whose time, read as UTC, is so far ahead of its timestamp at ``near_us``."""
+        quarters = round(offset_us / _QUARTER_US)
+        if self._is_zone_fixed or abs(quarters) > 4 * 14 or abs(offset_us - quarters * _QUARTER_US) > _JITTER_US:
+            return
+        offset = timedelta(minutes=15 * quarters)
+        if offset != datetime.fromtimestamp(self.near_us // SECOND_US, self.zone).utcoffset():
+            self.zone, self.is_zone_given = timezone(offset), False
+            self._minutes.clear()
 
     def _minute_us(self, minute: str, rest: str) -> int | None:
         zone = rest.strip().partition(" ")[0]
         is_offset = zone.startswith(("+", "-"))
-        written = exact_time(f"{minute.replace(' @ ', ' ')}00{zone.ljust(5, '0') if is_offset else rest}")
-        us = None if written.problem else written.near(self.near_us)
+        written = _exact_time(f"{minute.replace(' @ ', ' ')}00{zone.ljust(5, '0') if is_offset else rest}")
+        has_zone, near_us = is_offset or is_zone(zone), self.near_us
+        if written.missing == "date":
+            if not has_zone:
+                local = datetime.fromtimestamp(near_us // SECOND_US, self.zone)
+                near_us = int(local.replace(tzinfo=UTC).timestamp()) * SECOND_US
+            if self._has_date:
+                near_us += 9 * HOUR_US  # a log may be quiet for a night, but does not go back by many hours
+        us = None if written.problem else written.near(near_us)
         if us is None:
             return None
+        if not written.missing and len(possible := {each for _, each in written.readings if each >= 0}) > 1:
+            self.assumed.add("order")
+            us = min(possible, key=lambda each: abs(each - near_us))
+        if not has_zone:
+            us = self._from_local(us)
         if written.missing:
             self.assumed.add(written.missing)
-            self.near_us = us  # so that a log can run past midnight
-        elif len(possible := {each for _, each in written.readings if each >= 0}) > 1:
-            self.assumed.add("order")
-            us = min(possible, key=lambda each: abs(each - self.near_us))
-        if is_offset or is_zone(zone):
-            return us
+            if us // HOUR_US != self.near_us // HOUR_US:
+                self._minutes.clear()  # the same minutes come again on another day
+            self.near_us, self._has_date = us, True
+        self._previous_us = us
+        return us
+
+    def _from_local(self, us: int) -> int:
+        """When summer time ends, an hour occurs twice. The second one counts if the log would otherwise go backwards."""
         self.assumed.add("zone")
+        if self.zone is UTC:
+            return us
         local = datetime.fromtimestamp(us // SECOND_US, UTC).replace(tzinfo=self.zone)
-        return max(0, int(local.timestamp()) * SECOND_US)
+        first_us, second_us = (max(0, int(local.replace(fold=fold).timestamp()) * SECOND_US) for fold in (0, 1))
+        if first_us >= second_us:
+            return first_us
+        self._minutes.clear()
+        return second_us if first_us + _JITTER_US < self._previous_us < second_us + HOUR_US else first_us
 
 
 def has_time_of_day(line: str) -> bool:
     """Whether a line contains a time of day, which may also belong to its message."""
     return _SECONDS.search(line, 0, _SEARCHED) is not None
-
-
-@lru_cache(maxsize=4096)
-def _start(shape: bytes, anywhere: bool) -> int | None:
-    """Where the date begins in a line that has this shape up to its seconds. ``None``: that time belongs to a message."""
-    text = re.sub(r"\b11(?=11(?:1111)?\b)", "20", shape.decode("latin-1")) + "11"  # a year must look like one
-    text = re.sub(r":(?=2011[-/]1)", " ", text)  # as after a level, or after a file name in the output of grep
-    start = start_of_time(text)
-    if start is None or text[0].isspace() or not re.search(r".\d:11:11$", text[start:]):
-        return None
-    if text.endswith("11111_", 0, start):
-        return None  # it is a part of a timestamp
-    if _ENDS_WITH_DATE.search(text, 0, start):
-        return None  # its date cannot be read, and an assumed date would be wrong
-    if text.startswith("[", start - 1) and text.count(" ", 0, start) <= 4 and not is_traceback(text):
-        return start  # after the host and the user, as in an access log
-    return start if (anywhere and not is_traceback(text)) or find_time(text) is not None else None

@@ -12,7 +12,8 @@ from json.decoder import scanstring  # type: ignore[attr-defined]
 from typing import Final, Literal, NamedTuple
 
 from flocktime._logs import rows
-from flocktime._logs.places import NAME, is_timestamp
+from flocktime._logs.layouts import LEVEL, looks_logged, times_in
+from flocktime._logs.places import NAME, first_key, is_timestamp
 
 #: So many lines at the start of a file decide its wrapper.
 _SAMPLE: Final = 200
@@ -98,27 +99,29 @@ class _DockerFile(Wrapper):
 
 
 class _JsonRows(Wrapper):
-    def __init__(self, stamps: Sequence[str]) -> None:
-        self._stamps = stamps
+    def __init__(self, sample: Sequence[rows.Fields]) -> None:
+        self._stamps, self._paths = rows.stamp_names(sample), rows.time_paths(sample)
 
     def split(self, block: str) -> Lines:
         return Lines(*zip(*map(self._of_line, block.split("\n")), strict=True))
 
     def _of_line(self, line: str) -> tuple[str, str, str]:
         fields = rows.fields_of_json(line)
-        return ("", "", line) if fields is None else rows.described(fields, self._stamps)
+        return ("", "", line) if fields is None else rows.described(fields, self._stamps, self._paths)
 
 
 class CsvRows(Wrapper):
     """Rows after a header. A block must end with a whole row."""
 
     def __init__(self, names: Sequence[str], delimiter: str, sample: Sequence[str]) -> None:
-        self._names, self._delimiter = names, delimiter
-        self._stamps = rows.stamp_names([fields for fields in self._fields(sample) if fields])
+        self._names, self._delimiter = [f"/{name}" if name in rows.TIME_NAMES else name for name in names], delimiter
+        found = [fields for fields in self._fields(sample) if fields]
+        self._stamps, self._paths = rows.stamp_names(found), rows.time_paths(found)
 
     def split(self, block: str) -> Lines:
         found = (
-            rows.described(each, self._stamps) if each else ("", "", "") for each in self._fields(block.split("\n"))
+            rows.described(each, self._stamps, self._paths) if each else ("", "", "")
+            for each in self._fields(block.split("\n"))
         )
         return Lines(*zip(*found, strict=True))
 
@@ -147,11 +150,35 @@ def find_wrapper(block: str) -> Wrapper:
     if 2 * len(objects) > len(sample):
         stamps = rows.stamp_names(objects)
         is_own_format = all(any(is_timestamp(fields.get(name, "")) for name in stamps) for fields in objects)
-        return NO_WRAPPER if is_own_format else _JsonRows(stamps)
+        return NO_WRAPPER if is_own_format or all(map(_is_record, objects)) else _JsonRows(objects)
     for prefix in _PREFIXES:
         if 2 * sum(re.match(prefix, line, re.ASCII) is not None for line in sample) > len(sample):
-            return Prefix(prefix)
+            return NO_WRAPPER if prefix == _PREFIXES[-1] and _has_own_times(sample) else Prefix(prefix)
     return NO_WRAPPER
+
+
+def _is_record(fields: rows.Fields) -> bool:
+    """Whether a logger without timestamps wrote this row. A log shipper's row contains a line of another log instead."""
+    name = next((name for name in rows.TEXT_NAMES if name in fields), "")
+    text = fields.get(name, "")
+    has_level = not fields.keys().isdisjoint(("level", "levelname", "lvl", "severity"))
+    is_line = (
+        "stream" in fields
+        or text[:1].isspace()
+        or first_key(text)
+        or any(kind != "words" for kind, _ in times_in(text))
+    )
+    return NAME not in fields and not is_line and (not name or (has_level and name in ("message", "msg")))
+
+
+def _has_own_times(lines: Sequence[str]) -> bool:
+    """Whether a logger wrote the times at the start of these lines. Docker writes nanoseconds, and does so in tracebacks too."""
+    if not re.match(_PREFIXES[-1], lines[0]) and (
+        first_key(lines[0]) or (times_in(lines[0]) and looks_logged(lines[0]))
+    ):
+        return True  # they are a table in a log with another layout
+    is_wrapped = re.compile(r"\d\S+(?:\.\d{7}|\s(?:Traceback|  File|\s+at |\d{5}_|[0-9a-f]{32}|\{|\[?\d{4}-))").match
+    return any(LEVEL.search(line, 0, 50) for line in lines) and not any(map(is_wrapped, lines))
 
 
 def _find_table(lines: Sequence[str]) -> CsvRows | None:

@@ -20,7 +20,7 @@ from flocktime._logs.sorting import Sorter
 from flocktime._logs.times import Times
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import Files
-from flocktime.cli.merge.log import STDIN, Log, first_time_us, name_of
+from flocktime.cli.merge.log import STDIN, Log, has_timestamps, name_of
 from flocktime.cli.merge.notes import listed, notes
 from flocktime.cli.merge.options import expression, zone_of, zone_rule
 from flocktime.cli.merge.terminal import Colours, Progress, has_colours, may_be_paged
@@ -145,12 +145,13 @@ def _in_range(
 
 def _logs(paths: Sequence[str], timeline: Timeline, options: argparse.Namespace) -> list[Log]:
     """The logs in the order of reading. Those with timestamps come first, because they show the epoch and the year."""
-    first_us = {path: first_time_us(path) for path in paths if path != STDIN and Path(path).is_file()}
-    stamped_us = max(filter(None, first_us.values()), default=None)
+    is_stamped = {path: has_timestamps(path) for path in paths if path != STDIN and Path(path).is_file()}
+    single_files = [(files, zone) for files, zone in options.timezone if files]
     logs = []
-    for path in sorted(paths, key=lambda path: path in first_us and first_us[path] is None):
-        written_s = Path(path).stat().st_mtime if path in first_us else time.time()
-        times = Times(zone_of(options.timezone, path), stamped_us or int(written_s * 1e6))
+    for path in sorted(paths, key=lambda path: (not is_stamped.get(path), path in is_stamped)):
+        written_s = Path(path).stat().st_mtime if path in is_stamped else time.time()
+        is_zone_fixed = zone_of(single_files, path) is not None
+        times = Times(zone_of(options.timezone, path), int(written_s * 1e6), is_zone_fixed=is_zone_fixed)
         logs.append(Log(path, LogKeys(timeline, times), is_named=path == STDIN or path in options.logs))
     return logs
 

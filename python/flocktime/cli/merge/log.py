@@ -11,7 +11,7 @@ from typing import Final
 
 from flocktime._logs.files import BINARY, MAX_LINE_BYTES, UnreadableLog, read_blocks
 from flocktime._logs.keys import LogKeys
-from flocktime._logs.places import first_key, time_of
+from flocktime._logs.stamps import contains_timestamp
 
 STDIN: Final = "-"
 #: In the warning of ``integrations.headers``.
@@ -26,12 +26,11 @@ def name_of(path: str) -> str:
     return "stdin" if path == STDIN else path
 
 
-def first_time_us(path: str) -> int | None:
-    """The time of a timestamp near the start of a regular file."""
+def has_timestamps(path: str) -> bool:
+    """Whether a regular file has a timestamp near its start."""
     with suppress(UnreadableLog):  # the file is read again, and reported then
-        key = first_key(next(_blocks(path), b"").decode("latin-1"))
-        return (key and time_of(key)) or None
-    return None
+        return contains_timestamp(next(_blocks(path), b""))
+    return False
 
 
 class Log:

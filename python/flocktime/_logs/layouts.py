@@ -1,0 +1,292 @@
+"""Decides which ordinary time of a line is its own.
+
+Messages contain dates too, so a single line does not show that. But a logger always writes its time in the same place and form.
+So this *layout* is learnt for each source. A line with a learnt layout begins a record. A line with another layout begins a
+record if its time fits between the records around it. All other lines continue their record.
+"""
+
+from __future__ import annotations
+
+import re
+from collections import Counter, defaultdict
+from collections.abc import Sequence
+from functools import lru_cache
+from itertools import groupby
+from typing import Final, Literal, NamedTuple
+
+from flocktime._logs import rows
+from flocktime._logs.places import KEY_BYTES, gaps, is_traceback, time_of
+from flocktime._logs.times import DAY_US, SECOND_US, SECONDS, SINCE_1970, Time, Times
+from flocktime.replay.formats._wall_times import find_time, start_of_time
+
+#: So many lines with a time show the usual layout.
+_SAMPLE: Final = 200
+#: So many records establish another layout.
+_MANY: Final = 20
+#: The first time of day in a line. The first group is the *head*: all that precedes the seconds.
+_FIRST_TIME: Final = re.compile(rf"((?:[^:]{{0,300}}+:){{1,30}}?\d\d:){SECONDS}", re.ASCII)
+_NUMBER: Final = re.compile(r"\[?(1\d{9}(?:\.\d{3,9}|\d{3}|\d{6}|\d{9}))\b", re.ASCII)
+LEVEL: Final = re.compile(
+    r"\b(?:TRACE|DEBUG|INFO|NOTICE|LOG|WARN|WARNING|ERROR|SEVERE|CRITICAL|FATAL)\b|\b(?:level|lvl|severity)\"?[=:]"
+    r"|(?i:[\[<\t](?:debug|info|note|notice|warn|warning|error|crit)\b| (?:info|warning|error): )"
+)
+_PROGRAM: Final = re.compile(r"\S\[\d+\]:? |^<\d+>|:\d\d +\w+: ")
+#: The head of an access line, without the client's address, which differs from line to line.
+_ACCESS: Final = re.compile(rf"[\w.:]++ - \S++ \[(\d\d/\w\w\w/\d{{4}}:\d\d:\d\d:){SECONDS}", re.ASCII)
+_ENDS_WITH_DATE: Final = re.compile(r"2011[-/.]11?[-/.]11?[_T]$")
+_ONE_DIGIT: Final = bytes.maketrans(b"0123456789", b"1" * 10)
+
+
+class Layout(NamedTuple):
+    """Where a time stands: in a field, before the message, in brackets after a client's address, or after words.
+
+    ``form`` is the path of the field, or else the shape of the date.
+    """
+
+    kind: Literal["json", "logfmt", "front", "access", "words"]
+    form: str = ""
+
+
+class Layouts:
+    """Finds the times at which the records of one source begin."""
+
+    def __init__(self, times: Times) -> None:
+        self._times = times
+        #: The usual layout comes first. A source with timestamps has none.
+        self._learnt: list[Layout] = []
+        self._accepted = Counter[Layout]()
+        self._has_levels = self._has_stamps = False
+        #: Finds the time in a line that has the usual layout.
+        self._pattern = _FIRST_TIME
+        #: The time of the latest record; 0 before the first.
+        self._latest_us = 0
+
+    def read(self, texts: Sequence[str], column: bytes) -> tuple[list[Time | None], list[int]]:
+        """The time of each line that begins a record without a timestamp, and the indexes of the lines that begin none."""
+        if column.strip():
+            self._has_stamps, self._learnt = True, []
+        elif not self._learnt and not self._has_stamps:
+            self._learn(texts)
+        found: list[Time | None] = self._in_learnt_layouts(texts) if self._learnt else [None] * len(texts)
+        marks = bytes(map(bool, found)).replace(b"\0", b" ") if self._learnt else column[::KEY_BYTES]
+
+        def us_at(index: int) -> int:
+            time = found[index]
+            return time[0] if time else time_of(column[index * KEY_BYTES : (index + 1) * KEY_BYTES])
+
+        spans = [range(*span) for span in gaps(marks)]
+        # Tracebacks repeat their lines, so each text is examined only once.
+        dated = set(filter(times_in, {texts[index] for gap in spans for index in gap}))
+        for gap in spans:
+            if gap.stop == len(texts) or not dated.isdisjoint(texts[gap.start : gap.stop]):
+                if gap.start:
+                    self._latest_us = us_at(gap.start - 1)
+                self._add_other_layouts(found, texts, gap, us_at(gap.stop) if gap.stop < len(texts) else 0)
+        if not marks.endswith(b" "):
+            self._latest_us = us_at(len(texts) - 1)
+        return found, [index for gap in spans for index in gap if not found[index]]
+
+    def _learn(self, texts: Sequence[str]) -> None:
+        """Find the usual layout. A logged table may have more lines, so a run of lines with one layout counts once."""
+        times, lines, untimed = self._times.aside(), list[tuple[Layout, str]](), 0
+        for text in texts:
+            if readable := [layout for layout, written in times_in(text).items() if times.of_field(written)]:
+                lines.append((readable[0], text))
+            elif text and not is_traceback(text):
+                untimed += 1
+            if len(lines) == _SAMPLE:
+                break
+        after_words = [layout for layout, _ in lines if layout.kind == "words"]
+        others = [(layout, text) for layout, text in lines if layout.kind != "words"]
+        headings = [(layout, text) for layout, text in lines if layout.kind == "words" and layout.form]
+        if others and others[0] == lines[0] and looks_logged(lines[0][1]) and 2 * len(after_words) <= _SAMPLE:
+            lines = others
+        elif 2 * len(after_words) > len(lines) + untimed:
+            self._learnt += dict.fromkeys(after_words)
+        else:
+            lines = max(others, headings, key=len)
+        if not lines:
+            return
+        runs = Counter(layout for layout, _ in groupby(layout for layout, _ in lines))
+        runs[lines[0][0]] *= 2  # a log begins with a record
+        usual = runs.most_common(1)[0][0]
+        if usual.kind in ("json", "logfmt"):
+            objects = [_fields(text) for layout, text in lines if layout.kind == usual.kind]
+            usual = usual._replace(form=rows.time_paths(objects)[0])
+            self._pattern = _field_pattern(usual)
+        elif _ACCESS.match(lines[0][1]) and usual.kind == "access":
+            self._pattern = _ACCESS
+        records = [text for _, text in lines if usual in times_in(text)]
+        self._has_levels = usual.kind == "front" and LEVEL.search(records[0]) is not None
+        self._learnt.insert(0, usual)
+
+    def _in_learnt_layouts(self, texts: Sequence[str]) -> list[Time | None]:
+        found: list[Time | None] = []
+        match, read, latest_us = self._pattern.match, self._times.of_parts, self._latest_us
+        latest_parts = latest_head = minute = time = None
+        is_quoting = False
+        for text in texts:
+            parts = matched.groups("") if (matched := match(text)) else None
+            if parts is None:
+                time = self._of_line(text)
+            elif parts == latest_parts and time and minute is not None:  # a busy log repeats its time
+                found.append(time)
+                continue
+            else:
+                head, seconds, fraction, rest = parts
+                if head != latest_head:
+                    latest_head, minute = head, self._minute_in(head)
+                time = self._of_line(text) if minute is None else read(minute, seconds, fraction, rest)
+            if time and abs(time[0] - latest_us) > SECOND_US and latest_us:
+                # The time jumps, as it does in data that has the form of the log.
+                is_quoting = time[0] < latest_us and (is_quoting or _is_announced(texts, len(found)))
+                if is_quoting or (self._has_levels and not looks_logged(text)):
+                    time = None
+            if time:
+                latest_us, is_quoting = time[0], False
+            latest_parts = parts
+            found.append(time)
+        return found
+
+    def _minute_in(self, head: str) -> str | None:
+        """The date and the minute at the end of a head, if that has a learnt layout."""
+        if self._pattern is not _FIRST_TIME:
+            return head
+        layout, start = _layout_of(head.encode("latin-1", "replace").translate(_ONE_DIGIT))
+        return head[start:] if layout in self._learnt else None
+
+    def _of_line(self, text: str) -> Time | None:
+        written = times_in(text)
+        for layout in self._learnt:
+            if layout in written:
+                return self._times.of_field(written[layout])
+        return None
+
+    def _add_other_layouts(self, found: list[Time | None], texts: Sequence[str], gap: range, after_us: int) -> None:
+        """Find the records among the lines between the latest record and the one at ``after_us``, which is 0 if unknown."""
+        stating = [(index, written) for index in gap if (written := times_in(texts[index]))]
+        if not stating:
+            return
+        before_us, times = self._latest_us, self._times.aside(self._latest_us)
+        if self._has_stamps and gap.start:
+            learn_zone(times, texts[gap.start - 1], before_us)
+        members = defaultdict[Layout, dict[int, Time]](dict)
+        for index, written in stating:
+            for layout, text in written.items():
+                if layout.kind != "words" and (time := times.of_field(text)):
+                    members[layout][index] = time
+                    break
+        for layout, lines in members.items():
+            for index in self._records(layout, lines, texts, before_us, after_us):
+                found[index], self._latest_us = lines[index], lines[index][0]
+                self._times.assumed |= times.assumed
+                self._accepted[layout] += looks_logged(texts[index])
+            if self._learnt and layout not in self._learnt and self._accepted[layout] >= _MANY:
+                self._learnt.append(layout)
+
+    def _records(
+        self, layout: Layout, lines: dict[int, Time], texts: Sequence[str], before_us: int, after_us: int
+    ) -> list[int]:
+        """Which of these lines begin records. They have one layout, and stand between the same two records."""
+        first = next(iter(lines))
+        is_logged, is_enclosed = looks_logged(texts[first]), 0 < before_us <= after_us + SECOND_US
+        if _is_announced(texts, first):
+            lines = {at: time for at, time in lines.items() if time[0] > before_us and looks_logged(texts[at])}
+        elif layout.kind == "json" and not is_logged and not texts[first - 1].startswith("{"):
+            return []  # it is the body of a request, or the like
+        elif is_logged and self._learnt and (layout.kind == "access" or layout.kind == self._learnt[0].kind == "json"):
+            return list(lines)  # servers buffer their access logs, and a message in JSON has only one line
+        elif not is_enclosed and (len(lines) >= _MANY or (is_logged and not self._has_stamps)):
+            return list(lines)  # another log begins, as in the output of cat
+        until_us = after_us + SECOND_US
+        if not after_us or until_us < before_us:
+            until_us = before_us + (365 * DAY_US if is_logged else DAY_US)
+        fitting = [index for index, (us, unit_us) in lines.items() if before_us - unit_us < us <= until_us]
+        return fitting if is_logged or 2 * len(fitting) > len(lines) else []
+
+
+def times_in(line: str) -> dict[Layout, str]:
+    """The written times that may be the line's own, by their layout."""
+    if line[:1].isspace():
+        return {}
+    if fields := _fields(line):
+        kind: Literal["json", "logfmt"] = "json" if line[0] == "{" else "logfmt"
+        if (written := rows.times_of(fields)) or kind == "json":
+            return {Layout(kind, path): text for path, text in written.items()}
+    if number := _NUMBER.match(line):
+        return {Layout("front"): number[1]}
+    if found := _FIRST_TIME.match(line):
+        layout, start = _layout_of(found[1].encode("latin-1", "replace").translate(_ONE_DIGIT))
+        if layout:
+            return {layout: found[0][start:]}
+    return {}
+
+
+def first_time(line: str, times: Times) -> Time | None:
+    """The time before the message of a line whose source is unknown."""
+    return next((times.of_field(text) for layout, text in times_in(line).items() if layout.kind != "words"), None)
+
+
+def learn_zone(times: Times, line: str, true_us: int) -> None:
+    """Compare the ordinary time of a line with its timestamp."""
+    times.near_us, in_utc = true_us, Times(None, true_us)
+    time = first_time(re.sub(r"^\d{5}_\S+ ", "", line), in_utc)
+    if time and "zone" in in_utc.assumed:
+        times.learn_offset(time[0] - true_us)
+
+
+def looks_logged(line: str) -> bool:
+    """Whether a line has more signs of a record than a date: a level, a program's name, or a form that data rarely has."""
+    if LEVEL.search(line) or _PROGRAM.search(line):
+        return True
+    return any(
+        kind == "access" or (kind == "front" and re.search(r"\[|a|^1111/", form)) for kind, form in times_in(line)
+    )
+
+
+def _is_announced(texts: Sequence[str], index: int) -> bool:
+    """Whether a colon introduces this line, or the heading above it."""
+    for text in reversed(texts[max(0, index - 3) : index]):
+        if text.endswith((":", ":\r")):
+            return True
+        if _FIRST_TIME.match(text) or is_traceback(text):
+            break
+    return False
+
+
+def _fields(line: str) -> rows.Fields:
+    return rows.fields_of_json(line) or rows.fields_of_logfmt(line)
+
+
+def _field_pattern(layout: Layout) -> re.Pattern[str]:
+    """Finds the field without parsing the line. It does not match if the field might be inside another value."""
+    name = re.escape(layout.form[1:])
+    before = rf'(?:[\w.]++=(?:"[^"\\]*+"|[^\s"]*+) )*?{name}='
+    if layout.kind == "json":
+        before = rf'\{{(?:[^{{]*?"{name}"|.*"{name}"(?=[^}}]*+\}}\s*$)): ?'
+    return re.compile(
+        rf'{before}"?([^":=,]{{11,}}+:\d\d:|(?={SINCE_1970}))(\d{{10}}|\d\d)[.,]?(\d{{0,6}})\d*+([^\s",}}]*+)(?=[",}}]| \w+=|$)',
+        re.ASCII,
+    )
+
+
+@lru_cache(maxsize=4096)
+def _layout_of(head: bytes) -> tuple[Layout | None, int]:
+    """The layout of a head whose digits are all 1, and where its date begins."""
+    text = re.sub(r"\b11(?=11(?:1111)?\b)", "20", head.decode("latin-1")) + "11"  # a year must look like one
+    text = re.sub(r":(?=2011[-/]1)", " ", text)  # as after a level, or after a file name in the output of grep
+    start = start_of_time(text)
+    if start is None or text[0].isspace() or not re.search(r".\d:11:11$", text[start:]):
+        return None, 0
+    before = text[:start]
+    if before.endswith("11111_") or _ENDS_WITH_DATE.search(before):
+        return None, 0  # it is a part of a timestamp, or its date cannot be read
+    if before.endswith("[") and 0 < before.count(" ") <= 4 and not is_traceback(text):
+        return Layout("access"), start
+    if find_time(text) is not None:
+        date = re.sub(r" *\b11?\b", "1", head[start:].decode("latin-1"))
+        return Layout("front", before[-1:] + re.sub(r"[^\W\d]{2,}|^[IWEF]", "a", date)), start
+    if is_traceback(text):
+        return None, 0
+    # A heading such as "# Time: " is a layout of its own. Other words may be the name of a host or a thread.
+    return Layout("words", before if re.fullmatch(r"[^\w\s]+ ?(?:[A-Za-z]+:? ){0,2}", before) else ""), start

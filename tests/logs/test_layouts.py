@@ -1,0 +1,138 @@
+"""``flocktime merge`` learns where each source writes its time, and takes other dates and ids for data."""
+
+from __future__ import annotations
+
+import json
+import os
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+from zoneinfo import ZoneInfo
+
+import pytest
+
+from flocktime import Timestamp
+from tests.logs.test_merge import text_of
+from tests.logs.test_ordinary_times import TRACEBACK, at_s, ordinary
+
+
+def iso(seconds):
+    return f"{at_s(seconds).to_datetime():%Y-%m-%dT%H:%M:%S}Z"
+
+
+def assert_interleaved(merge, records, *options, step_s=10):
+    """Record ``n`` must stand whole at ``n * step_s`` seconds."""
+    marks = [[f"{at_s(n * step_s + offset)} mark" for offset in (-1, 1)] for n in range(len(records))]
+    expected = [line for (before, after), lines in zip(marks, records, strict=True) for line in (before, *lines, after)]
+    logs = {"a": [line for lines in records for line in lines], "b": [line for pair in marks for line in pair]}
+    assert merge("--no-prefix", *options, **logs)[:2] == (0, text_of(expected))
+
+
+LOGGERS = {
+    "timestamp": lambda seconds: f"{at_s(seconds)} ERROR failed",
+    "asctime": lambda seconds: ordinary("asctime", seconds),
+    "iso": lambda seconds: f"{iso(seconds)} ERROR failed",
+    "syslog": lambda seconds: ordinary("syslog", seconds),
+}
+DATA = {
+    "body": [json.dumps({"timestamp": iso(-60)})],
+    "descending table": [f"{iso(-60 * n)} {n}" for n in range(1, 30)],
+    "future row": ["2031-01-01 09:00:00,7,paper"],
+}
+
+
+@pytest.mark.parametrize("data", DATA)
+@pytest.mark.parametrize("logger", LOGGERS)
+def test_data_stays_in_its_message(logger, data, merge) -> None:
+    """That holds even if the data has more lines than the log has records."""
+    records = [[LOGGERS[logger](10 * n)] for n in range(5)]
+    records[2] += [*DATA[data], *TRACEBACK]
+    assert_interleaved(merge, records)
+
+
+@pytest.mark.parametrize("logger", LOGGERS)
+def test_a_second_layout_is_placed(logger, merge) -> None:
+    """Its times fit between the records around it."""
+    server = "[{:%Y-%m-%d %H:%M:%S} +0000] [7] [INFO] Booting worker"
+    lines = [LOGGERS[logger](10 * n) if n % 3 else server.format(at_s(10 * n).to_datetime()) for n in range(10)]
+    assert_interleaved(merge, [[line] for line in lines])
+
+
+@pytest.mark.parametrize("data", [{"job": {"ts": iso(-999)}}, {"timestamp": iso(-999)}, {"time": 0.25}])
+def test_json_is_read_by_the_field_of_most_records(data, merge) -> None:
+    """Other fields are data, whatever their names."""
+    rows = [(data if n % 2 else {}) | {"level": "info", "ts": iso(10 * n)} for n in range(6)]
+    assert_interleaved(merge, [[json.dumps(row)] for row in rows])
+
+
+def test_a_heading_can_state_the_time(merge) -> None:
+    """Most lines of MySQL's slow query log have none."""
+    assert_interleaved(merge, [[f"# Time: {iso(10 * n)}", "# Query_time: 4.2", "select 1;"] for n in range(4)])
+
+
+def test_a_trace_id_is_no_timestamp(merge) -> None:
+    """Its shape is no evidence, however many lines have it."""
+    assert_interleaved(merge, [[f"{iso(10 * n)} INFO [00034c{'7a' * 13}] working"] for n in range(4)])
+
+
+@pytest.mark.parametrize(("form", "step_s"), [("%H:%M:%S", 8 * 3600), ("%b %d %H:%M:%S", 50 * 86400)])
+def test_the_last_line_decides_a_missing_date(form, step_s, merge) -> None:
+    """The log may run for several days or years. The modification time of a copy means nothing."""
+    stamps = [at_s(n * step_s) for n in range(9)]
+    lines = [f"{each.to_datetime() + timedelta(seconds=1):{form}} INFO event" for each in stamps]
+    Path("a").write_bytes(text_of(lines))
+    os.utime("a", (10**9, 10**9))
+    expected = [line for pair in zip(stamps, lines, strict=True) for line in pair]
+    assert merge("--no-prefix", "a", b=stamps)[1] == text_of(expected)
+
+
+def test_the_repeated_hour_keeps_its_order(merge) -> None:
+    """Each minute of it occurs twice in the log."""
+    moments = [datetime(2026, 10, 24, 23, 30, tzinfo=UTC) + timedelta(minutes=5 * n) for n in range(36)]
+    lines = [f"{each.astimezone(ZoneInfo('Europe/Berlin')):%Y-%m-%d %H:%M:%S} INFO" for each in moments]
+    lines[::2] = [str(Timestamp(int(each.timestamp()) * 10**6)) for each in moments[::2]]
+    assert merge("--no-prefix", "--timezone", "Europe/Berlin", a=lines[::2], b=lines[1::2])[1] == text_of(lines)
+
+
+def test_timestamps_show_the_zone_of_their_file(merge) -> None:
+    """The zone for all files does not override that evidence."""
+    records = [[f"{at_s(0)} {ordinary('asctime', 0)}"], [ordinary("asctime", 10)]]
+    assert_interleaved(merge, records, "--timezone", "UTC+02:00")
+
+
+def test_a_record_with_a_list_is_no_export(merge) -> None:
+    """It keeps all its fields."""
+    assert_interleaved(merge, [[json.dumps({"records": [{"id": 1}], "time": iso(0)})]])
+
+
+PANIC = [
+    "panic: nil",
+    "[signal SIGSEGV]",
+    "",
+    "goroutine 1 [running]:",
+    "main.f()",
+    "\t/a.go:8",
+    "main.main()",
+    "\t/a.go:3",
+]
+PYDANTIC = [
+    *TRACEBACK[:2],
+    "core.ValidationError: 2 validation errors for Order",
+    "id",
+    "  Required",
+    "name",
+    "  Required",
+]
+
+
+@pytest.mark.parametrize("has_times", [False, True])
+@pytest.mark.parametrize("crash", [PANIC, PYDANTIC], ids=["go", "pydantic"])
+def test_grep_keeps_a_crash_whole(crash, has_times, merge) -> None:
+    """Some of its lines have no indentation."""
+
+    def wrapped(seconds, text):
+        return f"[pod/a/app] {iso(seconds)} {text}" if has_times else f"[pod/a/app] {text}"
+
+    record = [wrapped(10, text) for text in crash]
+    lines = [f"[pod/b/app] {at_s(0)} other", wrapped(0, "started"), *record, wrapped(20, "restarted")]
+    output = merge("--no-prefix", "--grep", "panic|Validation", a=lines)[1]
+    assert output.endswith(text_of(record))
