@@ -16,7 +16,7 @@ import pytest
 from flocktime import _backend
 from flocktime._pure import kernel_clock
 from flocktime.cli import main
-from flocktime.integrations._instrument import patching
+from flocktime.integrations._instrument import libraries, patching
 from tests.support import ROOT
 
 PROGRAM = """
@@ -59,7 +59,7 @@ def test_the_imports_of_the_core_are_visible() -> None:
 def test_the_patches_and_commands_are_visible() -> None:
     """Both are imported by name, only when they are needed."""
     patches = {f"{patching.__package__}.libraries.{each.partition(':')[0]}" for each in patching._LIBRARIES.values()}
-    assert patches <= visible_imports(patching)
+    assert patches <= visible_imports(libraries)
     assert {main._module_of(command).__name__ for command in main.COMMANDS} <= visible_imports(main)
 
 

@@ -207,9 +207,9 @@ def _of_record(clock: Clock, record: logging.LogRecord) -> Timestamp | None:
 
 
 def _shows_a_request(record: logging.LogRecord) -> bool:
-    """Whether a server has answered a request. uWSGI and Granian are compiled, so ``instrument`` cannot watch their methods."""
-    if record.name in _ACCESS_LOGGERS:
-        return record.name != "werkzeug"  # that logger also announces the start
+    """Whether a server whose methods ``instrument`` does not watch has answered a request."""
+    if record.name in ("aiohttp.access", "granian.access"):
+        return True
     return "uwsgi" in sys.modules and unconnected.has_uwsgi_answered()
 
 
