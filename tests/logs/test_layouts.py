@@ -31,6 +31,8 @@ LOGGERS = {
     "timestamp": lambda seconds: f"{at_s(seconds)} ERROR failed",
     "asctime": lambda seconds: ordinary("asctime", seconds),
     "iso": lambda seconds: f"{iso(seconds)} ERROR failed",
+    "words first": lambda seconds: f"ERROR shop {iso(seconds)} failed",
+    "mariadb": lambda seconds: f"# Time: {at_s(seconds).to_datetime():%y%m%d %H:%M:%S}",
     "syslog": lambda seconds: ordinary("syslog", seconds),
 }
 DATA = {
@@ -49,7 +51,7 @@ def test_data_stays_in_its_message(logger, data, merge) -> None:
     assert_interleaved(merge, records)
 
 
-@pytest.mark.parametrize("logger", LOGGERS)
+@pytest.mark.parametrize("logger", [name for name in LOGGERS if name != "mariadb"])
 def test_a_second_layout_is_placed(logger, merge) -> None:
     """Its times fit between the records around it."""
     server = "[{:%Y-%m-%d %H:%M:%S} +0000] [7] [INFO] Booting worker"
@@ -67,6 +69,11 @@ def test_json_is_read_by_the_field_of_most_records(data, merge) -> None:
 def test_a_heading_can_state_the_time(merge) -> None:
     """Most lines of MySQL's slow query log have none."""
     assert_interleaved(merge, [[f"# Time: {iso(10 * n)}", "# Query_time: 4.2", "select 1;"] for n in range(4)])
+
+
+def test_a_duration_at_the_end_is_no_time(merge) -> None:
+    """No later record shows that it does not fit."""
+    assert_interleaved(merge, [[ordinary("asctime", 0), "00:03:10 elapsed"]])
 
 
 def test_a_trace_id_is_no_timestamp(merge) -> None:

@@ -88,23 +88,19 @@ class Layouts:
 
     def _learn(self, texts: Sequence[str]) -> None:
         """Find the usual layout. A logged table may have more lines, so a run of lines with one layout counts once."""
-        times, lines, untimed = self._times.aside(), list[tuple[Layout, str]](), 0
+        times, lines, untimed = self._times.aside(), list[tuple[Layout, str]](), list[str]()
         for text in texts:
             if readable := [layout for layout, written in times_in(text).items() if times.of_field(written)]:
                 lines.append((readable[0], text))
             elif text and not is_traceback(text):
-                untimed += 1
+                untimed.append(text)
             if len(lines) == _SAMPLE:
                 break
-        after_words = [layout for layout, _ in lines if layout.kind == "words"]
-        others = [(layout, text) for layout, text in lines if layout.kind != "words"]
-        headings = [(layout, text) for layout, text in lines if layout.kind == "words" and layout.form]
-        if others and others[0] == lines[0] and looks_logged(lines[0][1]) and 2 * len(after_words) <= _SAMPLE:
-            lines = others
-        elif 2 * len(after_words) > len(lines) + untimed:
-            self._learnt += dict.fromkeys(after_words)
+        if _has_words_first(lines, untimed):
+            lines = [(layout, text) for layout, text in lines if layout.kind == "words"]
+            self._learnt += dict(lines)
         else:
-            lines = max(others, headings, key=len)
+            lines = [(layout, text) for layout, text in lines if layout != Layout("words")]
         if not lines:
             return
         runs = Counter(layout for layout, _ in groupby(layout for layout, _ in lines))
@@ -117,7 +113,7 @@ class Layouts:
         elif _ACCESS.match(lines[0][1]) and usual.kind == "access":
             self._pattern = _ACCESS
         records = [text for _, text in lines if usual in times_in(text)]
-        self._has_levels = usual.kind == "front" and LEVEL.search(records[0]) is not None
+        self._has_levels = usual.kind in ("front", "words") and LEVEL.search(records[0]) is not None
         self._learnt.insert(0, usual)
 
     def _in_learnt_layouts(self, texts: Sequence[str]) -> list[Time | None]:
@@ -200,7 +196,9 @@ class Layouts:
             return list(lines)  # another log begins, as in the output of cat
         until_us = after_us + SECOND_US
         if not after_us or until_us < before_us:
-            until_us = before_us + (365 * DAY_US if is_logged else DAY_US)
+            # Any duration such as 00:03:10 would fit into a whole day.
+            reach_us = 60 * SECOND_US if layout.form.strip() == "1:1:" else DAY_US
+            until_us = before_us + (365 * DAY_US if is_logged else reach_us)
         fitting = [index for index, (us, unit_us) in lines.items() if before_us - unit_us < us <= until_us]
         return fitting if is_logged or 2 * len(fitting) > len(lines) else []
 
@@ -244,6 +242,14 @@ def looks_logged(line: str) -> bool:
     )
 
 
+def _has_words_first(lines: list[tuple[Layout, str]], untimed: list[str]) -> bool:
+    """Whether most records have words before their time. If the first line has a level, only such lines are records."""
+    if lines and LEVEL.search(lines[0][1]):
+        lines = [(layout, text) for layout, text in lines if LEVEL.search(text)]
+        untimed = list(filter(LEVEL.search, untimed))
+    return 2 * sum(layout.kind == "words" for layout, _ in lines) > len(lines) + len(untimed)
+
+
 def _is_announced(texts: Sequence[str], index: int) -> bool:
     """Whether a colon introduces this line, or the heading above it."""
     for text in reversed(texts[max(0, index - 3) : index]):
@@ -279,14 +285,15 @@ def _layout_of(head: bytes) -> tuple[Layout | None, int]:
     if start is None or text[0].isspace() or not re.search(r".\d:11:11$", text[start:]):
         return None, 0
     before = text[:start]
-    if before.endswith("11111_") or _ENDS_WITH_DATE.search(before):
-        return None, 0  # it is a part of a timestamp, or its date cannot be read
+    is_unreadable = before.endswith("11111_") or _ENDS_WITH_DATE.search(before)  # in a timestamp, or in a file name
+    if is_unreadable or (is_traceback(text) and find_time(text) is None):
+        return None, 0
     if before.endswith("[") and 0 < before.count(" ") <= 4 and not is_traceback(text):
         return Layout("access"), start
     if find_time(text) is not None:
         date = re.sub(r" *\b11?\b", "1", head[start:].decode("latin-1"))
         return Layout("front", before[-1:] + re.sub(r"[^\W\d]{2,}|^[IWEF]", "a", date)), start
-    if is_traceback(text):
-        return None, 0
-    # A heading such as "# Time: " is a layout of its own. Other words may be the name of a host or a thread.
-    return Layout("words", before if re.fullmatch(r"[^\w\s]+ ?(?:[A-Za-z]+:? ){0,2}", before) else ""), start
+    # A heading such as "# Time: " is a layout of its own. MariaDB writes a date of six digits there.
+    if heading := re.fullmatch(r"([^\w\s]+ (?:[A-Za-z]+:? ){0,2})(?:\d{6} +)?", before):
+        return Layout("words", heading[1]), heading.end(1)
+    return Layout("words"), start  # they may be the name of a host or a thread

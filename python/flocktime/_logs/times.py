@@ -99,6 +99,7 @@ class Times:
     def _minute_us(self, minute: str, rest: str) -> int | None:
         zone = rest.strip().partition(" ")[0]
         is_offset = zone.startswith(("+", "-"))
+        minute = re.sub(r"^(?=\d{6} )", "20", minute)  # a date without its century
         written = _exact_time(f"{minute.replace(' @ ', ' ')}00{zone.ljust(5, '0') if is_offset else rest}")
         has_zone, near_us = is_offset or is_zone(zone), self.near_us
         if written.missing == "date":

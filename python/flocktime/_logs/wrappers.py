@@ -173,9 +173,8 @@ def _is_record(fields: rows.Fields) -> bool:
 
 def _has_own_times(lines: Sequence[str]) -> bool:
     """Whether a logger wrote the times at the start of these lines. Docker writes nanoseconds, and does so in tracebacks too."""
-    if not re.match(_PREFIXES[-1], lines[0]) and (
-        first_key(lines[0]) or (times_in(lines[0]) and looks_logged(lines[0]))
-    ):
+    is_record = first_key(lines[0]) or any(layout.form or looks_logged(lines[0]) for layout in times_in(lines[0]))
+    if is_record and not re.match(_PREFIXES[-1], lines[0]):
         return True  # they are a table in a log with another layout
     is_wrapped = re.compile(r"\d\S+(?:\.\d{7}|\s(?:Traceback|  File|\s+at |\d{5}_|[0-9a-f]{32}|\{|\[?\d{4}-))").match
     return any(LEVEL.search(line, 0, 50) for line in lines) and not any(map(is_wrapped, lines))
