@@ -11,6 +11,8 @@ from __future__ import annotations
 import gc
 import sys
 from collections import Counter
+from datetime import UTC, datetime, timedelta
+from math import isclose
 from pathlib import Path
 from random import Random
 from statistics import median
@@ -19,7 +21,8 @@ from typing import TYPE_CHECKING, Any
 
 from benches.common import command
 from benches.comparison.pins import deviations
-from benches.comparison.stream.contestants import CONTESTANTS, DELAY_MS, SECOND_MS
+from benches.comparison.stream import percentiles
+from benches.comparison.stream.contestants import CONTESTANTS, DELAY_MS, SECOND_MS, milliseconds
 from tests.campaigns.common.timing import describe_machine
 
 if TYPE_CHECKING:
@@ -59,6 +62,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
         differing, total = differences(run, options.events // 5, options.seed)
         figures = [f"{speed[name][0]:.2f}", f"{speed[name][1]:.1f}", *(f"{each:,}" for each in lost)]
         print("|", " | ".join([name, *figures, f"{differing:,} of {total:,}"]), "|", flush=True)
+    ratio = percentile_ratio(options.events, options.turns, options.seed)
+    print(f"\np95 per minute, time of flocktime relative to Bytewax: {ratio:.2f}")
     return 0
 
 
@@ -71,13 +76,18 @@ def make_events(count: int, seed: int, start_ms: int) -> list[Event]:
     """The events in the order of their arrival, one each millisecond."""
     random = Random(seed)
     return [
-        {"at": now - random.randrange(DELAY_MS), "received": now, "key": f"key-{random.randrange(KEYS)}"}
+        {
+            "at": datetime.fromtimestamp((now - random.randrange(DELAY_MS)) / 1000, UTC),
+            "received": datetime.fromtimestamp(now / 1000, UTC),
+            "key": f"key-{random.randrange(KEYS)}",
+            "ms": random.lognormvariate(3, 1),
+        }
         for now in range(start_ms, start_ms + count)
     ]
 
 
 def truth(events: Sequence[Event]) -> Counts:
-    return Counter((event["key"], event["at"] // SECOND_MS * SECOND_MS) for event in events)
+    return Counter((event["key"], milliseconds(event["at"]) // SECOND_MS * SECOND_MS) for event in events)
 
 
 def missing(events: Sequence[Event], counts: Counts) -> int:
@@ -102,11 +112,26 @@ def speeds(count: int, turns: int, seed: int) -> dict[str, tuple[float, float]]:
     }
 
 
+def percentile_ratio(count: int, turns: int, seed: int) -> float:
+    """The processor time of flocktime for the second job, relative to Bytewax. Both must get the same results."""
+    events, ratios = make_events(count, seed, upcoming_ms()), []
+    for _ in range(turns):
+        gc.collect()
+        start = process_time()
+        ours = percentiles.flocktime(events, BATCH)
+        middle = process_time()
+        theirs = percentiles.bytewax(events, BATCH)
+        ratios.append((middle - start) / (process_time() - middle))
+        if ours.keys() != theirs.keys() or not all(isclose(ours[window], theirs[window]) for window in ours):
+            raise RuntimeError("the percentiles differ. Bytewax drops events if the machine is too busy")
+    return median(ratios)
+
+
 def lost_by_one(run: Any, count: int, seed: int, lead_s: int) -> int:
     """How many events are lost because one of them, after a tenth of all, has a time that is too far ahead."""
     events = make_events(count, seed, upcoming_ms())
     fast = events.pop(count // 10)
-    ahead = fast | {"at": fast["received"] + lead_s * 1000}
+    ahead = fast | {"at": fast["received"] + timedelta(seconds=lead_s)}
     return missing(events, run([*events[: count // 10], ahead, *events[count // 10 :]], BATCH))
 
 

@@ -22,18 +22,25 @@ if TYPE_CHECKING:
     Event = dict[str, Any]
     Counts = dict[tuple[str, int], int]
 
-__all__ = ["CONTESTANTS", "DELAY_MS", "SECOND_MS"]
+__all__ = ["CONTESTANTS", "DELAY_MS", "SECOND_MS", "milliseconds"]
 
 SECOND_MS = 1000
 #: The longest time from an event to its arrival.
 DELAY_MS = 2000
 
-_EVENTS = fs.Stream(time="at", arrival="received", unit="ms", max_delay=DELAY_MS / 1000)
+_EVENTS = fs.Stream(time="at", arrival="received", max_delay=DELAY_MS / 1000)
 _PER_SECOND = _EVENTS.window(fs.Tumbling(1), by="key").agg(n=fs.count())
 
 
+def milliseconds(moment: datetime) -> int:
+    """The times of events are ``datetime`` objects, but most engines need a number."""
+    return round(moment.timestamp() * 1000)
+
+
 def flocktime(events: Sequence[Event], _batch: int) -> Counts:
-    return {(pane.key, pane.start): pane.value["n"] for pane in _PER_SECOND.run(events, aside=lambda _: None)}
+    return {
+        (pane.key, milliseconds(pane.start)): pane.value["n"] for pane in _PER_SECOND.run(events, aside=lambda _: None)
+    }
 
 
 def plain_loop(events: Sequence[Event], _batch: int) -> Counts:
@@ -42,7 +49,7 @@ def plain_loop(events: Sequence[Event], _batch: int) -> Counts:
     seconds: dict[int, dict[str, int]] = defaultdict(lambda: defaultdict(int))
     complete = closes = 0
     for event in events:
-        at = event["at"]
+        at = milliseconds(event["at"])
         if at >= closes:
             complete = (at - DELAY_MS) // SECOND_MS
             closes = (complete + 1) * SECOND_MS + DELAY_MS
@@ -61,7 +68,7 @@ def bytewax(events: Sequence[Event], batch: int) -> Counts:
     from bytewax.testing import TestingSink, TestingSource, run_main
 
     flow = Dataflow("counts")
-    clock = EventClock(lambda event: datetime.fromtimestamp(event["at"] / 1000, UTC), timedelta(milliseconds=DELAY_MS))
+    clock = EventClock(lambda event: event["at"], timedelta(milliseconds=DELAY_MS))
     windower = TumblingWindower(length=timedelta(seconds=1), align_to=datetime.fromtimestamp(0, UTC))
     source = op.input("events", flow, TestingSource(events, batch_size=batch))
     windows = count_window("count", source, clock, windower, lambda event: event["key"])
@@ -98,12 +105,12 @@ def quix(events: Sequence[Event], _batch: int) -> Counts:
         context.init_checkpoint()
         app._state_manager.on_partition_assign(panes.stream_id, 0, {})
         # A window is emitted when a later message with its key comes.
-        end = events[-1]["received"] + 10 * DELAY_MS
+        end = events[-1]["received"] + timedelta(milliseconds=10 * DELAY_MS)
         closing = [{"at": end, "key": key} for key in {event["key"] for event in events}]
         for position, event in enumerate([*events, *closing]):
             message = copy_context()
             message.run(set_message_context, MessageContext("events", 0, position, 0))
-            message.run(handle, event, event["key"], event["at"], None)
+            message.run(handle, event, event["key"], milliseconds(event["at"]), None)
             context.commit_checkpoint()
         app._state_manager.on_partition_revoke(panes.stream_id, 0)
     return counts
@@ -141,7 +148,7 @@ def faust(events: Sequence[Event], _batch: int) -> Counts:
         async with count.test_context() as agent:
             cleaner = asyncio.create_task(clean())
             for event in events:
-                await agent.put(Message(at=event["at"] / 1000, key=event["key"]), wait=False)
+                await agent.put(Message(at=event["at"].timestamp(), key=event["key"]), wait=False)
             while agent.processed_offset < len(events):
                 await asyncio.sleep(0.01)
             cleaner.cancel()
@@ -159,7 +166,7 @@ def streamz(events: Sequence[Event], _batch: int) -> Counts:
     def count(state: Any, event: Event) -> Any:
         complete, seconds = state
         closed: list[Any] = []
-        at = event["at"]
+        at = milliseconds(event["at"])
         if (at - DELAY_MS) // SECOND_MS > complete:
             complete = (at - DELAY_MS) // SECOND_MS
             closed = [(second, seconds.pop(second)) for second in list(seconds) if second < complete]

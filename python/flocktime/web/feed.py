@@ -417,8 +417,8 @@ def _warn_of_rival() -> None:
     """This process cannot know what the other process publishes later, so it cannot send a gap for those events."""
     logger().warning(
         "feed: a reader has come from a process with other events, and has received a gap. If that process still accepts "
-        "writes, the reader misses those events without a further gap. During a deployment, send all requests to the new "
-        "process at once, or let all processes publish one shared log"
+        "writes, the reader misses those events without a further gap. Several workers must publish one shared log. With a "
+        "single worker, send all requests to the new process at once during a deployment"
     )
 
 
