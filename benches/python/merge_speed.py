@@ -8,6 +8,7 @@ Takes 3 min. Needs sort, and three times the size of the logs in the temporary f
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import subprocess
@@ -69,8 +70,7 @@ def measure(*, megabytes: float, layouts: str, seed: int, lnav: int = 0) -> Tabl
             _write(path, chosen[number % len(chosen)], megabytes * 1e6 / FILES, random.Random(seed + number))
         sort_s, _, sort_lines = _cost(["sort", *map(str, paths)])
         merge_s, merge_mib, merge_lines = _cost([sys.executable, "-m", "flocktime", "merge", folder])
-        # lnav keeps its settings in the home directory.
-        lnav_s = _cost(["env", f"HOME={folder}", "lnav", "-n", *map(str, paths)])[0] if lnav else None
+        lnav_s = _lnav_s(folder, paths, sort_lines) if lnav else None
     table.add("lines", sort_lines)
     table.add("lines that merge has lost or added", abs(merge_lines - sort_lines), most=0)
     table.add("CPU time of LC_ALL=C sort", sort_s, "s")
@@ -93,6 +93,25 @@ def _write(path: Path, layout: str, size: float, draw: random.Random) -> None:
             shown = ORDINARY[layout](timestamp.to_datetime()) if layout in ORDINARY else timestamp
             line = LAYOUTS[layout] % (shown, draw.getrandbits(16))
             written += file.write(line + TRACEBACK if draw.random() < 0.01 else line)
+
+
+def _lnav_s(home: str, paths: list[Path], lines: int) -> float:
+    """The CPU seconds of lnav, which needs a description of each JSON layout in its home directory."""
+    layout = {
+        "json": True,
+        "timestamp-field": "time",
+        "level-field": "level",
+        "body-field": "message",
+        "hide-extra": True,
+    }
+    shown = {"line-format": [{"field": "time"}, " ", {"field": "message"}]}
+    formats = Path(home, ".lnav/formats/installed")
+    formats.mkdir(parents=True)
+    (formats / "orders.json").write_text(json.dumps({"orders_log": layout | shown}), encoding="ascii")
+    seconds, _, printed = _cost(["env", f"HOME={home}", "lnav", "-n", *map(str, paths)])
+    if printed < 0.9 * lines:
+        raise HarnessError(f"lnav has printed only {printed} of {lines} lines, so it does not merge this layout")
+    return seconds
 
 
 def _cost(command: list[str]) -> tuple[float, float, int]:
