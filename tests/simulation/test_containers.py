@@ -82,11 +82,18 @@ def test_most_members_still_correct_the_others(hosts, faults) -> None:
         assert max(abs(member.timestamp_offset_us) for member in running) < 50_000, f"seed {seed}"
 
 
-@pytest.mark.parametrize("faults", [[arriving([2], 99)], [arriving([0], 40), fault([2], "restart", 30, 99)]])
-def test_two_of_three_hosts_are_ready_within_the_default_wait(faults) -> None:
-    """That holds for a cold start, and for a host that joins the remaining member."""
+def test_a_new_host_is_ready_while_one_of_three_is_down() -> None:
+    """It needs less than the default wait of ``instrument``."""
     for seed in SEEDS:
-        assert outcome_of([1, 1, 1], seed, *faults, seconds=60).members[0].joined_s < 7, f"seed {seed}"
+        outcome = outcome_of([1, 1, 1], seed, arriving([0], 40), fault([2], "restart", 30, 99), seconds=60)
+        assert outcome.members[0].joined_s < 7, f"seed {seed}"
+
+
+def test_two_new_hosts_of_three_do_not_hurry() -> None:
+    """A time service that corrects them in their first seconds still decides the flock's time."""
+    for seed in SEEDS:
+        outcome = outcome_of([1, 1, 1], seed, shifted(range(3), 300, to_s=7), arriving([2], 30), seconds=60)
+        assert offsets_s(outcome) == [0, 0, 0], f"seed {seed}"
 
 
 def test_routine_histories() -> None:
