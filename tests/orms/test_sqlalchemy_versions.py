@@ -10,7 +10,8 @@ from sqlalchemy.orm import Session, mapped_column
 
 from flocktime import Clock, Timestamp
 from flocktime.integrations.refusals import RefusalLog
-from flocktime.integrations.replication import ReplicationError, _sqlalchemy_mariadb
+from flocktime.integrations.replication import ReplicationError
+from flocktime.integrations.replication._sqlalchemy import mariadb
 from flocktime.integrations.replication.sqlalchemy import apply, changes
 from flocktime.integrations.sqlalchemy import NowAfter, TimestampType
 from tests.orms.tables import Account, Clocked, Comment, Note
@@ -177,7 +178,7 @@ def test_changes_aborts_no_writer_on_mariadb(snapshots, open_site) -> None:
 
 def test_other_statements_keep_snapshot_isolation(snapshots, caplog, monkeypatch) -> None:
     """Raw SQL can still be aborted, and a warning then gives the remedy."""
-    monkeypatch.setattr(_sqlalchemy_mariadb, "_warnings", RefusalLog())
+    monkeypatch.setattr(mariadb, "_warnings", RefusalLog())
     site, writer = snapshots
     site.put("a", "old")
     writer.get(Note, "a")

@@ -24,16 +24,16 @@ from django.db.models.signals import class_prepared, pre_delete, pre_save
 from django.dispatch import receiver
 
 from flocktime.integrations.replication import Batch, ReplicationError, _pulling, _receiving, _rules
-from flocktime.integrations.replication._django_cells import (
+from flocktime.integrations.replication._django.cells import (
     TrackingModel,
     TrackingQuerySet,
     attnames,
     remember_write,
     track_references,
 )
-from flocktime.integrations.replication._django_checks import check_model
-from flocktime.integrations.replication._django_deletion import delete_rows, refuse_removal, watch_parent
-from flocktime.integrations.replication._django_hiding import (
+from flocktime.integrations.replication._django.checks import check_model
+from flocktime.integrations.replication._django.deletion import delete_rows, refuse_removal, watch_parent
+from flocktime.integrations.replication._django.hiding import (
     HidingModel,
     LiveManager,
     hide_in_joins,
@@ -41,9 +41,9 @@ from flocktime.integrations.replication._django_hiding import (
     hides,
     new_relations,
 )
-from flocktime.integrations.replication._django_reuse import ReusingQuerySet
-from flocktime.integrations.replication._django_table import ModelTable
-from flocktime.integrations.replication._django_versions import (
+from flocktime.integrations.replication._django.reuse import ReusingQuerySet
+from flocktime.integrations.replication._django.table import ModelTable
+from flocktime.integrations.replication._django.versions import (
     CellVersion,
     RowVersion,
     add_cell_versions,

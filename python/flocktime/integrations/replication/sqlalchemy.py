@@ -31,13 +31,13 @@ from sqlalchemy.orm.attributes import set_committed_value
 from flocktime import Clock, Timestamp
 from flocktime.integrations.replication import Batch, ReplicationError, _pulling, _receiving, _rules
 from flocktime.integrations.replication._rules import POSITION, VERSION, clock_of
-from flocktime.integrations.replication._sqlalchemy_deletion import as_update
-from flocktime.integrations.replication._sqlalchemy_hiding import hide_tombstones, hides
-from flocktime.integrations.replication._sqlalchemy_mariadb import protect_writers
-from flocktime.integrations.replication._sqlalchemy_reuse import prepare_insert, prepare_update, take_over_tombstone
-from flocktime.integrations.replication._sqlalchemy_statements import assigned_columns, conflict_clause
-from flocktime.integrations.replication._sqlalchemy_table import SYNC_TABLE, SessionTable
-from flocktime.integrations.replication._sqlalchemy_versions import NextVersion, add_cell_versions, cell_versions
+from flocktime.integrations.replication._sqlalchemy.deletion import as_update
+from flocktime.integrations.replication._sqlalchemy.hiding import hide_tombstones, hides
+from flocktime.integrations.replication._sqlalchemy.mariadb import protect_writers
+from flocktime.integrations.replication._sqlalchemy.reuse import prepare_insert, prepare_update, take_over_tombstone
+from flocktime.integrations.replication._sqlalchemy.statements import assigned_columns, conflict_clause
+from flocktime.integrations.replication._sqlalchemy.table import SYNC_TABLE, SessionTable
+from flocktime.integrations.replication._sqlalchemy.versions import NextVersion, add_cell_versions, cell_versions
 from flocktime.integrations.sqlalchemy import TimestampType
 
 if TYPE_CHECKING:

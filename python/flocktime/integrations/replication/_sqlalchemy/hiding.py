@@ -17,7 +17,7 @@ from sqlalchemy.sql.cache_key import HasCacheKey
 from sqlalchemy.sql.compiler import SQLCompiler
 from sqlalchemy.sql.selectable import FromGrouping
 
-from flocktime.integrations.replication._sqlalchemy_deletion import release_parents
+from flocktime.integrations.replication._sqlalchemy.deletion import release_parents
 
 #: The execution option with which a statement sees tombstones.
 INCLUDE_DELETED: Final = "include_deleted"

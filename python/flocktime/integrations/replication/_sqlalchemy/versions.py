@@ -20,7 +20,7 @@ from flocktime.integrations._shared.columns import now_after_sql, vendor_of
 from flocktime.integrations.replication._batch import ReplicationError
 from flocktime.integrations.replication._merging import written_together
 from flocktime.integrations.replication._rules import POSITION, VERSION, cell_version, clock_of
-from flocktime.integrations.replication._sqlalchemy_statements import assigned_columns
+from flocktime.integrations.replication._sqlalchemy.statements import assigned_columns
 from flocktime.integrations.sqlalchemy import NowAfter, TimestampType
 
 #: PostgreSQL's limit for a name, in bytes.

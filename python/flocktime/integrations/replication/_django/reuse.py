@@ -20,8 +20,8 @@ from django.db.models import F, Q
 from django.db.models.lookups import Exact, IsNull
 
 from flocktime.integrations.replication._batch import ReplicationError
-from flocktime.integrations.replication._django_hiding import hides
-from flocktime.integrations.replication._django_versions import outdate_versions, version_names
+from flocktime.integrations.replication._django.hiding import hides
+from flocktime.integrations.replication._django.versions import outdate_versions, version_names
 from flocktime.integrations.replication._rules import spare_value
 
 T = TypeVar("T")

@@ -21,7 +21,7 @@ from django.db.models.lookups import Exact
 from django.db.models.sql.where import WhereNode
 from django.db.models.utils import make_model_tuple
 
-from flocktime.integrations.replication._django_versions import is_replicated
+from flocktime.integrations.replication._django.versions import is_replicated
 
 BASE_MANAGER: Final = "_live_objects"
 

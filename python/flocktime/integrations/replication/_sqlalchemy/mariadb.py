@@ -15,7 +15,7 @@ from sqlalchemy.dialects.mysql.base import MySQLDialect
 from sqlalchemy.sql.util import find_tables
 
 from flocktime.integrations.refusals import RefusalLog
-from flocktime.integrations.replication._sqlalchemy_table import SYNC_TABLE
+from flocktime.integrations.replication._sqlalchemy.table import SYNC_TABLE
 
 _SETTING: Final = "innodb_snapshot_isolation"
 _RECORD_HAS_CHANGED: Final = 1020

@@ -15,8 +15,8 @@ from django.db.models.deletion import Collector, get_candidate_relations_to_dele
 from django.db.models.signals import post_delete, pre_delete
 
 from flocktime.integrations.replication._batch import SENT_ROWS, ReplicationError
-from flocktime.integrations.replication._django_hiding import hides
-from flocktime.integrations.replication._django_versions import is_replicated, outdate_versions
+from flocktime.integrations.replication._django.hiding import hides
+from flocktime.integrations.replication._django.versions import is_replicated, outdate_versions
 
 
 def delete_rows(rows: Any, alias: str, origin: Any) -> tuple[int, dict[str, int]]:

@@ -17,7 +17,7 @@ from sqlalchemy.sql import visitors
 from flocktime.integrations._shared.columns import random_node, vendor_of
 from flocktime.integrations.replication._batch import ReplicationError
 from flocktime.integrations.replication._rules import VERSION, spare_value
-from flocktime.integrations.replication._sqlalchemy_statements import (
+from flocktime.integrations.replication._sqlalchemy.statements import (
     Parameters,
     assignments,
     bound,
@@ -28,7 +28,7 @@ from flocktime.integrations.replication._sqlalchemy_statements import (
     plain_table,
     with_conflict_clause,
 )
-from flocktime.integrations.replication._sqlalchemy_versions import VersionAbove, cell_versions, next_version
+from flocktime.integrations.replication._sqlalchemy.versions import VersionAbove, cell_versions, next_version
 
 #: The values or expressions that a row is about to have, by the keys of their columns.
 Values = Mapping[str, Any]

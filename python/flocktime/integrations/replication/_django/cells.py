@@ -18,7 +18,7 @@ from django.db.models.fields.files import FieldFile
 from django.db.models.fields.related_descriptors import ForeignKeyDeferredAttribute
 
 from flocktime import Timestamp
-from flocktime.integrations.replication._django_versions import outdate_versions, outdated_versions, raised_versions
+from flocktime.integrations.replication._django.versions import outdate_versions, outdated_versions, raised_versions
 
 _IMMUTABLE: Final = frozenset(
     {type(None), bool, int, float, str, bytes, Decimal, UUID, date, datetime, time, timedelta, Timestamp}

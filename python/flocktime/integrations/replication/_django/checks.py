@@ -12,8 +12,8 @@ from django.core import checks
 from django.db import models
 
 from flocktime.integrations.replication._batch import ReplicationError
-from flocktime.integrations.replication._django_hiding import LiveManager
-from flocktime.integrations.replication._django_versions import is_replicated
+from flocktime.integrations.replication._django.hiding import LiveManager
+from flocktime.integrations.replication._django.versions import is_replicated
 from flocktime.integrations.replication._rules import clock_of
 
 #: PostgreSQL shortens a longer name of a column.

@@ -13,7 +13,7 @@ from typing import Any
 import sqlalchemy as sa
 
 from flocktime.integrations.replication._batch import ReplicationError
-from flocktime.integrations.replication._sqlalchemy_statements import (
+from flocktime.integrations.replication._sqlalchemy.statements import (
     Parameters,
     bound,
     chunks,
@@ -22,7 +22,7 @@ from flocktime.integrations.replication._sqlalchemy_statements import (
     plain_table,
     update_instead,
 )
-from flocktime.integrations.replication._sqlalchemy_table import SYNC_TABLE
+from flocktime.integrations.replication._sqlalchemy.table import SYNC_TABLE
 
 Keys = list[tuple[Any, ...]]
 

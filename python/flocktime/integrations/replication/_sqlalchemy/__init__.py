@@ -1,0 +1,1 @@
+"""What connects the rules of replicated rows to SQLAlchemy. Users import ``replication.sqlalchemy``."""
