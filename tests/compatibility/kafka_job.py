@@ -101,12 +101,13 @@ class Broker:
 
 
 @contextmanager
-def running(broker: Broker, **options: object) -> Iterator[Iterator[Any]]:
-    """The results of a job that counts the messages of each minute. The options are passed to ``results``."""
+def running(broker: Broker, query: Any = None, **options: object) -> Iterator[Iterator[Any]]:
+    """The results of a query, by default the count of each minute. The options are passed to ``results``."""
     import flocktime.stream as fs
     from flocktime.stream import kafka
 
-    query = fs.Stream(time="at", unit="ms", max_delay=5).window(fs.Tumbling(60), by="pump").agg(n=fs.count())
+    if query is None:
+        query = fs.Stream(time="at", unit="ms", max_delay=5).window(fs.Tumbling(60), by="pump").agg(n=fs.count())
     config = {"bootstrap.servers": "", "group.id": "minutes"}
     modules = [module for name, module in sys.modules.items() if name.startswith(kafka.__name__)]
     with ExitStack() as stack:
