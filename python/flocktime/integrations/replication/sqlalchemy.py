@@ -158,6 +158,9 @@ def pull(session: Session, models: Iterable[type[Replicated]], fetch: Callable[[
     The tables may be listed in any order. If a row needs a parent row or a unique value that has not arrived yet, this function
     fetches more changes and retries. It returns once it has read each table to its end.
 
+    If a unique value is still taken then, a tombstone gives it up, and a link that two databases have added is kept once. A
+    collision of other rows stops their table. A warning names the live rows that are left with a deleted parent.
+
     Args:
         session: A session on the receiving database, with no open transaction.
         models: The replicated models.
@@ -166,7 +169,8 @@ def pull(session: Session, models: Iterable[type[Replicated]], fetch: Callable[[
 
     Raises:
         ReplicationError: A transaction is open, a batch was rejected, or a row violates a constraint although the sender has no
-            more changes. Earlier batches remain committed. Errors of ``fetch`` are not caught.
+            more changes. Earlier batches remain committed, and the other tables are copied first. Other errors of
+            ``fetch`` are not caught.
         ValueError: ``source`` is not a valid name.
         TypeError: An argument has the wrong type.
     """

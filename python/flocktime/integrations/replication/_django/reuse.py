@@ -8,58 +8,25 @@ A write first runs as it is. Only if the database rejects it are the tombstones 
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterator, Mapping, Sequence
-from contextlib import nullcontext
-from dataclasses import dataclass
-from functools import cache, partial
+from collections.abc import Callable, Iterator, Sequence
+from contextlib import nullcontext, suppress
+from functools import partial
 from typing import Any, Final, TypeVar
-from uuid import UUID
 
-from django.db import IntegrityError, connections, models, transaction
-from django.db.models import F, Q
-from django.db.models.lookups import Exact, IsNull
+from django.db import DataError, IntegrityError, connections, models, transaction
+from django.db.models import Q
 
 from flocktime.integrations.replication._batch import ReplicationError
 from flocktime.integrations.replication._django.hiding import hides
-from flocktime.integrations.replication._django.versions import outdate_versions, version_names
-from flocktime.integrations.replication._rules import spare_value
+from flocktime.integrations.replication._django.table import ModelTable, takes_spare_values
+from flocktime.integrations.replication._django.unique import Unique, Values, is_expression, uniques_of
+from flocktime.integrations.replication._django.versions import outdate_versions, raised_versions, version_names
+from flocktime.integrations.replication._spares import spare_cells
 
 T = TypeVar("T")
-#: The values that a row is about to have, by field.
-Values = Mapping[Any, Any]
 
 #: One query tells whether a tombstone is in the way of so many rows.
 _CHECKED_ROWS: Final = 50
-#: A random value of a short column may be taken. So many values are tried.
-_SPARE_TRIES: Final = 20
-
-
-@dataclass(frozen=True)
-class _Unique:
-    """The primary key, or a unique constraint."""
-
-    expressions: Sequence[Any]
-    #: The fields that the expressions read.
-    fields: Sequence[Any]
-    condition: Any
-    are_nulls_distinct: bool
-    is_deferred: bool
-
-    def collision(self, values: Values) -> Any:
-        """The condition for stored rows that collide with these values."""
-        new = {
-            F(name): values[field] if _is_expression(values[field]) else models.Value(values[field], field)
-            for field in self.fields
-            for name in (field.name, field.attname)
-        }
-        condition = self.condition
-        for stored in self.expressions:
-            wanted = stored.replace_expressions(new)
-            is_equal = Q(Exact(stored, wanted))
-            if not self.are_nulls_distinct:
-                is_equal |= Q(IsNull(stored, True), IsNull(wanted, True))
-            condition &= is_equal
-        return condition
 
 
 class ReusingQuerySet(models.QuerySet):
@@ -83,7 +50,7 @@ class ReusingQuerySet(models.QuerySet):
             return insert(objs)
         self._for_write = True
         tombstones = _Tombstones(self.model, options.get("using") or self.db)
-        uniques = [each for each in _uniques(self.model) if set(each.fields) <= set(fields)]
+        uniques = [each for each in uniques_of(self.model) if set(each.fields) <= set(fields)]
         return _write(
             tombstones.alias,
             uniques,
@@ -95,7 +62,7 @@ class ReusingQuerySet(models.QuerySet):
 
 def _write(
     alias: str,
-    uniques: Sequence[_Unique],
+    uniques: Sequence[Unique],
     plainly: Callable[[], T],
     carefully: Callable[[], T],
     *,
@@ -115,7 +82,7 @@ def _write(
 
 def _update(rows: Any, assigned: Values, write: Callable[[], T]) -> T:
     rows._for_write = True
-    uniques = [each for each in _uniques(rows.model) if any(field in assigned for field in each.fields)]
+    uniques = [each for each in uniques_of(rows.model) if any(field in assigned for field in each.fields)]
 
     def carefully() -> T:
         tombstones, updated = _Tombstones(rows.model, rows.db), _after_update(rows, uniques, assigned)
@@ -129,9 +96,9 @@ def _update(rows: Any, assigned: Values, write: Callable[[], T]) -> T:
     return _write(rows.db, uniques, write, carefully)
 
 
-def _after_update(rows: Any, uniques: Sequence[_Unique], assigned: Values) -> dict[Any, Values]:
+def _after_update(rows: Any, uniques: Sequence[Unique], assigned: Values) -> dict[Any, Values]:
     """The values that the rows will have in these constraints, by key."""
-    constants = {field: value for field, value in assigned.items() if not _is_expression(value)}
+    constants = {field: value for field, value in assigned.items() if not is_expression(value)}
     for field, value in constants.items():
         if isinstance(value, models.Model):
             constants[field] = value.prepare_database_save(field)
@@ -140,7 +107,7 @@ def _after_update(rows: Any, uniques: Sequence[_Unique], assigned: Values) -> di
     return {key: constants | dict(zip(read, values, strict=True)) for key, *values in stored}
 
 
-def _insert_among(tombstones: _Tombstones, uniques: Sequence[_Unique], rows: Sequence[Any], insert: Any) -> list[Any]:
+def _insert_among(tombstones: _Tombstones, uniques: Sequence[Unique], rows: Sequence[Any], insert: Any) -> list[Any]:
     """Returns what ``insert`` would return: the values of its ``returning_fields`` for each row."""
     options = insert.keywords
     values = [
@@ -176,7 +143,7 @@ class _Tombstones:
         self.table = model.all_objects.using(alias).order_by()
         self._rows = self.table.filter(deleted=True)
 
-    def suspects(self, uniques: Sequence[_Unique], rows: Sequence[Values]) -> Iterator[int]:
+    def suspects(self, uniques: Sequence[Unique], rows: Sequence[Values]) -> Iterator[int]:
         """The indexes of the rows that may collide with a tombstone."""
         for first in range(0, len(rows), _CHECKED_ROWS):
             group = rows[first : first + _CHECKED_ROWS]
@@ -184,13 +151,13 @@ class _Tombstones:
             if self._rows.filter(Q(*collisions, _connector=Q.OR)).exists():
                 yield from range(first, first + len(group))
 
-    def holders(self, uniques: Sequence[_Unique], values: Values) -> Iterator[tuple[_Unique, Any]]:
+    def holders(self, uniques: Sequence[Unique], values: Values) -> Iterator[tuple[Unique, Any]]:
         """Each constraint in which a tombstone holds these values, with the key of the tombstone."""
         for unique in uniques:
             for key in self._rows.filter(unique.collision(values)).values_list("pk", flat=True):
                 yield unique, key
 
-    def make_room(self, uniques: Sequence[_Unique], row: Any, values: Values) -> bool:
+    def make_room(self, uniques: Sequence[Unique], row: Any, values: Values) -> bool:
         """Free the values of a new object. Returns true if it has replaced a tombstone instead, and needs no INSERT."""
         for unique, key in self.holders(uniques, values):
             if self.free(unique, key):
@@ -212,75 +179,30 @@ class _Tombstones:
         outdate_versions(row)
         return True
 
-    def free(self, unique: _Unique, key: Any) -> bool:
+    def free(self, unique: Unique, key: Any) -> bool:
         """Change one cell of a tombstone, so that it leaves its place in a constraint. Returns false if no cell can change."""
-        referenced = {
-            field
-            for relation in self._meta.get_fields(include_hidden=True)
-            if isinstance(relation, models.ManyToOneRel)
-            for field in relation.field.foreign_related_fields
-        }
-        fields = [field for field in unique.fields if field not in referenced and field not in self._meta.pk_fields]
-        for field in sorted(fields, key=lambda field: not field.null):
-            if field.null and unique.are_nulls_distinct:
-                value = None
-            elif (value := self._spare(field)) is None:
-                continue
-            self._rows.filter(pk=key).update(**{field.attname: value})
-            return True
+        table = ModelTable(self._meta.model, self.alias)
+        for values in self._spares(table, unique):
+            if unique.is_deferred and None not in values.values() and self.table.filter(**values).exists():
+                continue  # the database would refuse this value only at the commit
+            with suppress(IntegrityError, DataError), table.savepoint():
+                # The model's own update() would move further tombstones out of the way of this one.
+                models.QuerySet.update(self._rows.filter(pk=key), **values, **raised_versions(table.model, values))
+                return True
         return False
 
-    def _spare(self, field: Any) -> Any:
-        for _ in range(_SPARE_TRIES):
-            value = spare_value(_kind(field), field.max_length)
-            if value is None or not self.table.filter(**{field.attname: value}).exists():
-                return value
-        return None
+    def _spares(self, table: ModelTable, unique: Unique) -> Iterator[dict[str, Any]]:
+        fixed = {*table.keys, *table.referenced_columns()}
+        fields = {field.column: field for field in unique.fields if field.column not in fixed}
+        columns = {column.name: column for column in table.columns}
+        for name, value in spare_cells([columns[name] for name in fields]):
+            is_usable = unique.are_nulls_distinct if value is None else takes_spare_values(fields[name])
+            if is_usable:
+                yield {fields[name].attname: value}
 
-    def refusal(self, unique: _Unique, key: Any) -> ReplicationError:
+    def refusal(self, unique: Unique, key: Any) -> ReplicationError:
         names = ", ".join(field.name for field in unique.fields)
         return ReplicationError(
             f"the tombstone {key!r} of {self._meta.label} holds this unique value of {names}, and has no spare value to take "
             "instead. Restore or change the tombstone through all_objects, or make one of these fields nullable"
         )
-
-
-@cache
-def _uniques(model: Any) -> list[_Unique]:
-    """The primary key comes first."""
-    meta = model._meta.concrete_model._meta
-    groups = [[field.name for field in meta.pk_fields], *meta.unique_together]
-    groups += [[field.name] for field in meta.concrete_fields if field.unique and not field.primary_key]
-    constraints = [models.UniqueConstraint(fields=names, name="implicit") for names in groups]
-    constraints += [each for each in meta.constraints if isinstance(each, models.UniqueConstraint)]
-    return [_described(meta, each) for each in constraints]
-
-
-def _described(meta: Any, constraint: Any) -> _Unique:
-    generated = {F(field.name): field.expression for field in meta.concrete_fields if field.generated}
-    expressions = []
-    for each in constraint.expressions or map(F, constraint.fields):
-        # This removes what only an index has, such as a direction.
-        plain = each.get_expression_for_validation() if hasattr(each, "get_expression_for_validation") else each
-        expressions.append(plain.replace_expressions(generated))
-    names = dict.fromkeys(path[0] for each in expressions for path in meta.model._get_expr_references(each))
-    return _Unique(
-        expressions,
-        [meta.get_field(name) for name in names],
-        constraint.condition or Q(),
-        are_nulls_distinct=constraint.nulls_distinct is not False,
-        is_deferred=constraint.deferrable is models.Deferrable.DEFERRED,
-    )
-
-
-def _kind(field: Any) -> type:
-    """The type of the field for ``spare_value``."""
-    if isinstance(field, models.CharField | models.TextField):
-        return str
-    if isinstance(field, models.IntegerField) and "Small" not in field.get_internal_type():
-        return int
-    return UUID if isinstance(field, models.UUIDField) else object
-
-
-def _is_expression(value: Any) -> bool:
-    return hasattr(value, "resolve_expression")

@@ -5,6 +5,7 @@
 
 from __future__ import annotations
 
+import re
 from collections.abc import Collection, Iterable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import replace
@@ -14,15 +15,17 @@ from typing import Any, Final
 from uuid import UUID
 
 from django.conf import settings
-from django.db import IntegrityError, connections, models, transaction
+from django.db import DataError, IntegrityError, connections, models, transaction
 from django.db.models.functions import Coalesce
 
 from flocktime import Timestamp
 from flocktime.integrations._shared.columns import vendor_of
 from flocktime.integrations.django import TimestampField
 from flocktime.integrations.replication import _rules
-from flocktime.integrations.replication._batch import Column, ReplicationError
-from flocktime.integrations.replication._rules import POSITION, VERSION, Reference, Row
+from flocktime.integrations.replication._batch import SENT_ROWS, Column, ReplicationError
+from flocktime.integrations.replication._catalogue import DEPENDENTS, GENERATED
+from flocktime.integrations.replication._django.unique import uniques_of
+from flocktime.integrations.replication._rules import POSITION, VERSION, Holder, Reference, Row
 
 #: The Python type of each field. A subclass comes before its base class.
 _KINDS: Final = {
@@ -83,6 +86,12 @@ class ModelTable:
             if self.vendor != "sqlite" and not is_in_test:
                 self.run("SET TRANSACTION ISOLATION LEVEL READ COMMITTED")
             yield
+
+    def savepoint(self) -> Any:
+        return transaction.atomic(self.alias)
+
+    def is_refusal(self, error: Exception) -> bool:
+        return isinstance(error, IntegrityError | DataError)
 
     def run(self, sql: str) -> Any:
         with self._connection.cursor() as cursor:
@@ -145,17 +154,24 @@ class ModelTable:
         return models.ExpressionWrapper(models.F(self._by_column[name].attname), self._stored_by_column[name])
 
     def find(self, rows: Sequence[Row], names: Sequence[str], *, lock: bool) -> Sequence[Sequence[Any]]:
-        # Through aliases, so that a custom field does not convert a key that already is in its stored form.
-        keys = {f"sync_key_{at}": name for at, name in enumerate(self.keys)}
-        found = self._rows.alias(**{alias: self._stored_value(name) for alias, name in keys.items()})
-        if len(keys) == 1:
-            found = found.filter(sync_key_0__in=[row[self.keys[0]] for row in rows])
-        else:
-            each_key = [models.Q(**{alias: row[name] for alias, name in keys.items()}) for row in rows]
-            found = found.filter(models.Q(*each_key, _connector=models.Q.OR))
+        found = self._among(rows, self.keys)
         if lock:
             found = found.select_for_update(no_key=self._connection.features.has_select_for_no_key_update)
         return list(self._values(found.order_by(*self._key_order), names))
+
+    def matching(self, rows: Sequence[Row], names: Sequence[str], *, deleted: bool) -> Sequence[Sequence[Any]]:
+        found = self._among(rows, list(rows[0])).filter(deleted=deleted)
+        return list(self._values(found.order_by(), names)[:SENT_ROWS])
+
+    def _among(self, rows: Sequence[Row], names: Sequence[str]) -> Any:
+        """The stored rows that equal one of the given rows in these columns."""
+        # Through aliases, so that a custom field does not convert a key that already is in its stored form.
+        keys = {f"sync_key_{at}": name for at, name in enumerate(names)}
+        found = self._rows.alias(**{alias: self._stored_value(name) for alias, name in keys.items()})
+        if len(keys) == 1:
+            return found.filter(sync_key_0__in=[row[names[0]] for row in rows])
+        each_key = [models.Q(**{alias: row[name] for alias, name in keys.items()}) for row in rows]
+        return found.filter(models.Q(*each_key, _connector=models.Q.OR))
 
     def insert(self, rows: Sequence[Row], *, skip_existing: bool) -> None:
         names = list(rows[0])
@@ -171,6 +187,12 @@ class ModelTable:
         with self._connection.cursor() as cursor:
             sql = f"UPDATE {quote(self.name)} SET {', '.join(assignments)} WHERE {has_key}"
             cursor.executemany(sql, self._prepared(rows, [*names, *self.keys]))
+
+    def remove(self, row: Row) -> None:
+        quote = self._connection.ops.quote_name
+        has_key = " AND ".join(f"{quote(name)} = %s" for name in self.keys)
+        with self._connection.cursor() as cursor:
+            cursor.execute(f"DELETE FROM {quote(self.name)} WHERE {has_key}", self._prepared([row], self.keys)[0])
 
     def _prepared(self, rows: Sequence[Row], names: Sequence[str]) -> list[list[Any]]:
         return [[self._prepare(name, row[name]) for name in names] for row in rows]
@@ -198,11 +220,11 @@ class ModelTable:
         with self._connection.cursor() as cursor:
             cursor.executemany(sql, rows)
 
-    def references(self) -> Sequence[Reference]:
+    def references(self, *, enforced_only: bool = True) -> Sequence[Reference]:
         return [
             Reference((field.column,), field.related_model._meta.db_table, (field.target_field.column,))
             for field in self._fields
-            if field.is_relation and field.db_constraint
+            if field.is_relation and (field.db_constraint or not enforced_only)
         ]
 
     def unique(self) -> Sequence[tuple[str, ...]]:
@@ -211,6 +233,42 @@ class ModelTable:
         unique += [each.fields for each in meta.constraints if isinstance(each, models.UniqueConstraint)]
         names = [tuple(meta.get_field(name).column for name in each) for each in unique]
         return [each for each in names if not set(self.keys) <= set(each)]
+
+    def defers_unique(self) -> bool:
+        return self.vendor == "postgresql" and any(unique.is_deferred for unique in uniques_of(self._model))
+
+    def holders(self, row: Row) -> Sequence[Holder]:
+        values = {
+            field: models.Value(row.get(name), self._stored_by_column[name]) for name, field in self._by_column.items()
+        }
+        by_name = {name: value for field, value in values.items() for name in (field.name, field.attname)}
+        found = []
+        for unique in uniques_of(self._model)[1:]:
+            if unique.condition and not unique.condition.check(by_name, using=self.alias):
+                continue
+            columns = [field.column for field in unique.fields]
+            for key in self._values(self._rows.filter(unique.collision(values)).order_by(), self.keys):
+                if list(key) != [row[name] for name in self.keys]:
+                    found.append(Holder(dict(zip(self.keys, key, strict=True)), columns, unique.is_deferred))
+        return found
+
+    def referenced_columns(self) -> Collection[str]:
+        return {
+            field.column
+            for relation in self._model._meta.get_fields(include_hidden=True)
+            if isinstance(relation, models.ManyToOneRel)
+            for field in relation.field.foreign_related_fields
+        }
+
+    def can_remove(self) -> bool:
+        return not self._ask_catalogue(DEPENDENTS[self.vendor])
+
+    def _ask_catalogue(self, query: str) -> list[str]:
+        schema = "main" if self.vendor == "sqlite" else None
+        names = {"table": self.name.strip('"`'), "schema": schema, "quoted": self._connection.ops.quote_name(self.name)}
+        with self._connection.cursor() as cursor:
+            cursor.execute(re.sub(r":(\w+)", r"%(\1)s", query), names)
+            return [name for (name,) in cursor.fetchall()]
 
     def has_generated_key(self) -> bool:
         return self._model._meta.auto_field is not None
@@ -222,12 +280,19 @@ class ModelTable:
         mapped = {field.column.lower() for field in self._model._meta.concrete_fields}
         with self._connection.cursor() as cursor:
             cursor.execute(f"SELECT * FROM {self._connection.ops.quote_name(self.name)} WHERE 1 = 0")
-            return [name for name, *_ in cursor.description if name.lower() not in mapped]
+            unmapped = [name for name, *_ in cursor.description if name.lower() not in mapped]
+        generated = self._ask_catalogue(GENERATED[self.vendor]) if unmapped else []
+        return [name for name in unmapped if name not in generated]
 
 
 def _parents(model: Any) -> list[Any]:
     constrained = [field for field in model._meta.concrete_fields if field.is_relation and field.db_constraint]
     return [field.related_model._meta.concrete_model for field in constrained]
+
+
+def takes_spare_values(field: Any) -> bool:
+    """Whether a field derives from one with plain values. Any other field may expect objects of its own."""
+    return isinstance(field, tuple(_KINDS))
 
 
 def _as_stored(field: Any) -> Any:
@@ -243,7 +308,7 @@ def _as_stored(field: Any) -> Any:
         or isinstance(field, TimestampField | models.DecimalField)
     ):
         return field
-    return plain()
+    return plain(max_length=field.max_length)
 
 
 def _with_default(column: Column, field: Any) -> Column:
@@ -251,7 +316,12 @@ def _with_default(column: Column, field: Any) -> Column:
     default = None if callable(field.default) else field.get_default()
     if type(default) is not column.kind or _as_stored(field) is not field:
         default = None
-    return replace(column, has_default=default is not None or field.has_db_default(), default=default)
+    is_restricted = field.is_relation or isinstance(field, models.GenericIPAddressField)
+    has_default = default is not None or field.has_db_default()
+    is_stamp = isinstance(field, models.DateTimeField) and (
+        field.auto_now or field.auto_now_add or field.has_default() or has_default
+    )
+    return replace(column, has_default=has_default, default=default, is_stamp=is_stamp, is_restricted=is_restricted)
 
 
 def _described(column: Column, field: Any) -> Column:
@@ -260,4 +330,5 @@ def _described(column: Column, field: Any) -> Column:
     if isinstance(field, models.JSONField):
         return replace(column, is_nullable=True)  # null is a value of JSON
     kind = next((kind for base, kind in _KINDS.items() if isinstance(field, base)), object)
-    return replace(column, kind=kind, is_aware=settings.USE_TZ, max_length=field.max_length)
+    is_small = "Small" in field.get_internal_type()
+    return replace(column, kind=kind, is_aware=settings.USE_TZ, max_length=field.max_length, is_small=is_small)

@@ -22,7 +22,7 @@ from flocktime.integrations.replication._sqlalchemy.statements import (
     plain_table,
     update_instead,
 )
-from flocktime.integrations.replication._sqlalchemy.table import SYNC_TABLE
+from flocktime.integrations.replication._sqlalchemy.table import SYNC_TABLE, references_to
 
 Keys = list[tuple[Any, ...]]
 
@@ -51,7 +51,7 @@ def release_parents(connection: sa.Connection, delete: Any, parameters: Paramete
     parent = plain_table(delete)
     if not isinstance(parent, sa.Table) or SYNC_TABLE in parent.info or not parent.primary_key or is_limited(delete):
         return
-    references = [each for each in _references_to(parent) if each.table in children]
+    references = [each for each in references_to(parent) if each.table in children]
     keys = _matched_keys(connection, delete, parameters) if references else []
     for reference in references:
         child, nullable = reference.table, [column for column in reference.columns if column.nullable]
@@ -88,11 +88,6 @@ def _matched_keys(connection: sa.Connection, delete: Any, parameters: Parameters
     return list(dict.fromkeys(tuple(key) for each in conditions for key in connection.execute(query.where(each))))
 
 
-def _references_to(parent: Any) -> list[Any]:
-    references = [each for child in parent.metadata.tables.values() for each in child.foreign_key_constraints]
-    return [each for each in references if each.elements[0].references(parent)]
-
-
 def _referring(connection: sa.Connection, reference: Any, keys: Keys) -> Iterator[Any]:
     """Conditions for the rows that refer to these keys through a foreign key."""
     parent, targets = reference.referred_table, [each.column for each in reference.elements]
@@ -114,7 +109,7 @@ class _Consequences:
         waiting = [(table, keys)]
         while waiting:
             parent, parent_keys = waiting.pop()
-            for reference in _references_to(parent):
+            for reference in references_to(parent):
                 is_live = reference.table.c.deleted == sa.false() if SYNC_TABLE in reference.table.info else sa.true()
                 for refers in _referring(connection, reference, parent_keys):
                     waiting += self._follow(reference, refers & is_live)

@@ -3,9 +3,9 @@
 from __future__ import annotations
 
 from collections.abc import Collection, Iterator, Sequence
-from contextlib import contextmanager, suppress
+from contextlib import AbstractContextManager, contextmanager, suppress
 from dataclasses import replace
-from datetime import timedelta
+from datetime import datetime, timedelta
 from functools import lru_cache
 from typing import Any, Final
 from uuid import UUID
@@ -17,8 +17,11 @@ from sqlalchemy.orm import Session
 from flocktime import Timestamp
 from flocktime.integrations._shared.columns import vendor_of
 from flocktime.integrations.replication import _rules
-from flocktime.integrations.replication._batch import Column, ReplicationError
-from flocktime.integrations.replication._rules import POSITION, VERSION, Reference, Row
+from flocktime.integrations.replication._batch import SENT_ROWS, Column, ReplicationError
+from flocktime.integrations.replication._catalogue import DEPENDENTS, GENERATED
+from flocktime.integrations.replication._rules import POSITION, VERSION, Holder, Reference, Row
+from flocktime.integrations.replication._sqlalchemy.savepoints import can_roll_back, is_refusal, savepoint
+from flocktime.integrations.replication._sqlalchemy.unique import Values, uniques_of, with_values
 from flocktime.integrations.sqlalchemy import TimestampType
 
 #: The key in ``Table.info`` that marks a replicated table.
@@ -71,6 +74,12 @@ class SessionTable:
                 level = "SERIALIZABLE" if self.vendor == "sqlite" else "READ COMMITTED"
                 self._session.connection({"mapper": self._mapper}, {"isolation_level": level})
             yield
+
+    def savepoint(self) -> AbstractContextManager[object]:
+        return savepoint(self._connection())
+
+    def is_refusal(self, error: Exception) -> bool:
+        return is_refusal(error)
 
     def run(self, sql: str) -> Any:
         result = self._execute(sa.text(sql))
@@ -132,13 +141,19 @@ class SessionTable:
 
     def find(self, rows: Sequence[Row], names: Sequence[str], *, lock: bool) -> Sequence[Sequence[Any]]:
         self._session.flush()
-        has_key: sa.ColumnElement[bool]
-        if len(self.keys) == 1:
-            has_key = self._key_columns[0].in_([row[self.keys[0]] for row in rows])
-        else:
-            has_key = sa.or_(*(sa.and_(*(key == row[key.name] for key in self._key_columns)) for row in rows))
+        has_key = self._is_among(rows, self.keys)
         query = sa.select(*(self._table.c[name] for name in names)).where(has_key).order_by(*self._key_columns)
         return self._execute_once(query.with_for_update(key_share=True) if lock else query).all()
+
+    def matching(self, rows: Sequence[Row], names: Sequence[str], *, deleted: bool) -> Sequence[Sequence[Any]]:
+        query = sa.select(*(self._table.c[name] for name in names)).where(self._table.c.deleted == deleted)
+        return self._execute_once(query.where(self._is_among(rows, list(rows[0]))).limit(SENT_ROWS)).all()
+
+    def _is_among(self, rows: Sequence[Row], names: Sequence[str]) -> Any:
+        """The condition that a stored row equals one of the given rows in these columns."""
+        if len(names) == 1:
+            return self._table.c[names[0]].in_([row[names[0]] for row in rows])
+        return sa.or_(*(sa.and_(*(self._table.c[name] == row[name] for name in names)) for row in rows))
 
     def insert(self, rows: Sequence[Row], *, skip_existing: bool) -> None:
         self._execute(self._insert_or_lock(self._table) if skip_existing else self._table.insert(), rows)
@@ -151,6 +166,9 @@ class SessionTable:
         statement = self._table.update().where(*(key == bound[key.name] for key in self._key_columns)).values(values)
         self._execute(statement, [{parameters[name]: value for name, value in row.items()} for row in rows])
 
+    def remove(self, row: Row) -> None:
+        self._execute(self._table.delete().where(*(key == row[key.name] for key in self._key_columns)))
+
     def _insert_or_lock(self, table: sa.Table) -> Any:
         """Insert a row. If its key exists, lock that row and leave it unchanged."""
         keys = list(table.primary_key)
@@ -161,7 +179,7 @@ class SessionTable:
         last = list(table.c)[-1]  # not the key, because PostgreSQL would then also lock out the writers of child rows
         return insert.on_conflict_do_update(index_elements=keys, set_={last.name: last}, where=sa.false())
 
-    def references(self) -> Sequence[Reference]:
+    def references(self, *, enforced_only: bool = True) -> Sequence[Reference]:  # noqa: ARG002
         return [
             Reference(
                 tuple(each.parent.name for each in key.elements),
@@ -178,6 +196,44 @@ class SessionTable:
         names = [tuple(column.name for column in each.columns) for each in unique]
         return sorted(each for each in names if not set(self.keys) <= set(each))
 
+    def defers_unique(self) -> bool:
+        return any(unique.is_deferred for unique in uniques_of(self._mapper.local_table, self._bind.dialect))
+
+    def holders(self, row: Row) -> Sequence[Holder]:
+        table, dialect = self._mapper.local_table, self._bind.dialect
+        values = {each.key: stored_value(each, row.get(each.name), dialect) for each in table.c}
+        keys = [sa.type_coerce(each, self._table.c[each.name].type) for each in self._mapper.primary_key]
+        found = []
+        for unique in uniques_of(table, dialect):
+            if unique.condition is not True and not self._satisfies(values, unique.condition):
+                continue
+            columns = [each.name for each in unique.columns]
+            for key in self._execute(sa.select(*keys).where(unique.collision(values))):
+                if list(key) != [row[name] for name in self.keys]:
+                    found.append(Holder(dict(zip(self.keys, key, strict=True)), columns, unique.is_deferred))
+        return found
+
+    def _satisfies(self, values: Values, condition: Any) -> bool:
+        """The condition of an index may be plain text, so the values are also offered as a row under the table's name."""
+        table = self._mapper.local_table
+        row = sa.select(*(values[each.key].label(each.name) for each in table.c)).subquery(table.name)
+        return self._execute(sa.select(1).select_from(row).where(with_values(condition, values))).first() is not None
+
+    def referenced_columns(self) -> Collection[str]:
+        return {each.column.name for key in references_to(self._mapper.local_table) for each in key.elements}
+
+    def can_remove(self) -> bool:
+        return can_roll_back(self._connection()) and not self._ask_catalogue(DEPENDENTS[self.vendor])
+
+    def _ask_catalogue(self, query: str) -> Sequence[str]:
+        quote = self._bind.dialect.identifier_preparer.quote
+        schema = self._connection().schema_for_object(self._table)
+        if self.vendor == "sqlite":  # each attached database has a catalogue of its own
+            schema = schema or "main"
+            query = query.replace("sqlite_master", f"{quote(schema)}.sqlite_master")
+        quoted = ".".join(quote(part) for part in (schema, self._table.name) if part)
+        return self._execute(sa.text(query), {"table": self.name, "schema": schema, "quoted": quoted}).scalars().all()
+
     def has_generated_key(self) -> bool:
         table = self._mapper.local_table
         return table.autoincrement_column is not None or any(map(_is_counted, table.primary_key))
@@ -190,7 +246,24 @@ class SessionTable:
         table, connection = self._mapper.local_table, self._connection()
         mapped = {column.name.lower() for column in table.c}
         found = sa.inspect(connection).get_columns(table.name, connection.schema_for_object(table))
-        return [each["name"] for each in found if each["name"].lower() not in mapped]
+        unmapped = [each["name"] for each in found if each["name"].lower() not in mapped]
+        generated = self._ask_catalogue(GENERATED[self.vendor]) if unmapped else []
+        return [name for name in unmapped if name not in generated]
+
+
+def references_to(parent: Any) -> list[Any]:
+    """The foreign keys that refer to a table."""
+    references = [each for child in parent.metadata.tables.values() for each in child.foreign_key_constraints]
+    return [each for each in references if each.elements[0].references(parent)]
+
+
+def stored_value(column: Any, value: Any, dialect: sa.Dialect) -> Any:
+    """A parameter for a value that is in its stored form already."""
+    kind = _stored_type(column.type, column.nullable, dialect)
+    if value is not None:
+        return sa.Grouping(sa.literal(value, kind))  # type_coerce would give a bare parameter the custom type again
+    # In a subquery, PostgreSQL takes a bare NULL for text.
+    return sa.cast(sa.null(), kind) if dialect.name == "postgresql" else sa.null()
 
 
 def _is_counted(column: sa.Column[Any]) -> bool:
@@ -205,14 +278,23 @@ def _as_stored(mapper: Any, dialect: sa.Dialect) -> tuple[sa.Table, Sequence[Col
         if column.name != POSITION and column.computed is None:
             kind = _stored_type(column.type, column.nullable, dialect)
             stored.append(sa.Column(column.name, kind, autoincrement=False))
-            described = _described(Column(str(column.name), object, column.nullable), kind)
-            default = _constant_default(column, described.kind)
-            has_default = default is not None or column.server_default is not None
-            columns.append(replace(described, has_default=has_default, default=default))
+            columns.append(describe(column, dialect))
     copy = sa.Table(table.name, sa.MetaData(), *stored, sa.Column(POSITION, sa.BigInteger), schema=table.schema)
     copy.info[SYNC_TABLE] = True
     copy.append_constraint(sa.PrimaryKeyConstraint(*(column.name for column in mapper.primary_key)))
     return copy, columns
+
+
+def describe(column: Any, dialect: sa.Dialect) -> Column:
+    """A column in its stored form."""
+    kind = _stored_type(column.type, column.nullable, dialect)
+    described = _described(
+        Column(str(column.name), object, column.nullable, is_restricted=bool(column.foreign_keys)), kind
+    )
+    default = _constant_default(column, described.kind)
+    has_default = default is not None or column.server_default is not None
+    is_stamp = described.kind is datetime and (has_default or column.default is not None)
+    return replace(described, has_default=has_default, default=default, is_stamp=is_stamp)
 
 
 def _constant_default(column: sa.Column[Any], kind: type) -> Any:
@@ -243,7 +325,10 @@ def _described(column: Column, kind: Any) -> Column:
         return replace(column, is_nullable=True)  # null is a value of JSON
     is_aware = getattr(kind, "timezone", False)
     choices, max_length = getattr(kind, "enums", ()), getattr(kind, "length", None)
-    return replace(column, kind=_python_type(kind), is_aware=is_aware, choices=choices, max_length=max_length)
+    is_small = isinstance(kind, sa.SmallInteger)
+    return replace(
+        column, kind=_python_type(kind), is_aware=is_aware, choices=choices, max_length=max_length, is_small=is_small
+    )
 
 
 def _python_type(kind: Any) -> type:

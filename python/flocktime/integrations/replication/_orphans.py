@@ -1,0 +1,87 @@
+"""Warns of the live rows that a pull has left with a deleted parent.
+
+One database can delete a parent while another adds a child, and both writes survive. An ordinary cascade looks the same until
+all its tables have arrived, so the children are looked up at the end of the pull.
+"""
+
+from __future__ import annotations
+
+import logging
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+from typing import Any
+
+from flocktime.integrations.replication._batch import SENT_ROWS
+from flocktime.integrations.replication._rules import NAMED_ROWS, Reference, Row, Table, key_text
+
+_log = logging.getLogger("flocktime")
+
+Values = tuple[Any, ...]
+
+
+def orphan_watches(tables: Sequence[Table]) -> list[OrphanWatch]:
+    """A watch for each foreign key between these tables. Other tables may not exist in this database."""
+    by_name = {table.name: table for table in tables}
+    return [
+        OrphanWatch(child, reference, by_name[reference.parent])
+        for child in tables
+        for reference in child.references(enforced_only=False)
+        if reference.parent in by_name
+    ]
+
+
+class OrphanWatch:
+    """One foreign key during one pull."""
+
+    def __init__(self, child: Table, reference: Reference, parent: Table) -> None:
+        self._child, self._reference, self._parent = child, reference, parent
+        self._deleted_parents: set[Values] = set()
+
+    def note(self, table: Table, rows: Sequence[Row]) -> None:
+        """Remember the deleted parents among these written rows, and those that the rows refer to."""
+        if table is self._parent:
+            self._deleted_parents |= _values([row for row in rows if row["deleted"]], self._reference.parent_columns)
+        if table is self._child:
+            parents = _values([row for row in rows if not row["deleted"]], self._reference.columns)
+            with self._parent.own_transaction():
+                self._deleted_parents.update(self._deleted_among(parents))
+
+    def warn(self) -> None:
+        """Log the live children of those parents."""
+        if not self._deleted_parents:
+            return
+        with self._parent.own_transaction():
+            parents = list(self._deleted_among(self._deleted_parents))
+        with self._child.own_transaction():
+            keys = list(islice(self._live_children(parents), NAMED_ROWS + 1))
+        if keys:
+            _log.warning(
+                "live rows of %s refer to deleted rows of %s: %s%s. Delete these rows, change their %s, or restore their parents",
+                self._child.name,
+                self._parent.name,
+                ", ".join(keys[:NAMED_ROWS]),
+                " and more" if len(keys) > NAMED_ROWS else "",
+                ", ".join(self._reference.columns),
+            )
+
+    def _deleted_among(self, parents: Iterable[Values]) -> Iterator[Values]:
+        columns = self._reference.parent_columns
+        for page in _pages(parents, columns):
+            yield from map(tuple, self._parent.matching(page, columns, deleted=True))
+
+    def _live_children(self, parents: Iterable[Values]) -> Iterator[str]:
+        child = self._child
+        for page in _pages(parents, self._reference.columns):
+            for key in child.matching(page, child.keys, deleted=False):
+                yield key_text(child, dict(zip(child.keys, key, strict=True)))
+
+
+def _values(rows: Iterable[Row], columns: Sequence[str]) -> set[Values]:
+    found = {tuple(row.get(name) for name in columns) for row in rows}
+    return {values for values in found if None not in values}
+
+
+def _pages(values: Iterable[Values], columns: Sequence[str]) -> Iterator[list[Row]]:
+    rows = (dict(zip(columns, each, strict=True)) for each in values)
+    while page := list(islice(rows, SENT_ROWS)):
+        yield page
