@@ -102,3 +102,51 @@ class Account(Clocked):
 
     class Meta:
         db_table = "accounts"
+
+
+class Shelf(Clocked):
+    sync_disjoint_keys = sync_by_column = True
+
+    room = models.CharField(max_length=20, default="hall")
+    place = models.SmallIntegerField()
+
+    class Meta:
+        db_table = "shelves"
+        unique_together = ("room", "place")
+        constraints = (models.CheckConstraint(name="known_room", condition=models.Q(room__in=["hall", "attic"])),)
+
+
+class Brace(Clocked):
+    sync_disjoint_keys = sync_by_column = True
+
+    upper = models.ForeignKey(Shelf, models.PROTECT, related_name="+")
+    lower = models.ForeignKey(Shelf, models.PROTECT, related_name="+")
+    screws = models.IntegerField(null=True)
+    added = models.DateTimeField(auto_now_add=True)
+
+    class Meta:
+        db_table = "braces"
+        unique_together = ("upper", "lower")
+
+
+class Address(Clocked):
+    sync_disjoint_keys = True
+
+    owner = models.IntegerField()
+    main = models.BooleanField()
+
+    class Meta:
+        db_table = "addresses"
+        constraints = (models.UniqueConstraint(name="one_main", fields=["owner"], condition=models.Q(main=True)),)
+
+
+class Seat(Clocked):
+    sync_disjoint_keys = True
+
+    number = models.IntegerField()
+
+    class Meta:
+        db_table = "seats"
+        constraints = (
+            models.UniqueConstraint(name="one_number", fields=["number"], deferrable=models.Deferrable.DEFERRED),
+        )

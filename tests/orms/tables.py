@@ -112,3 +112,46 @@ class Account(Clocked, OnDemand):
     id: Mapped[str] = mapped_column(sa.String(40), primary_key=True)
     password: Mapped[str | None] = mapped_column(sa.String(40))
     login: Mapped[str | None] = mapped_column(sa.String(40))
+
+
+class Shelf(Clocked, OnDemand):
+    __tablename__ = "shelves"
+    __table_args__ = (sa.UniqueConstraint("room", "place"), sa.CheckConstraint("room IN ('hall', 'attic')"))
+    sync_disjoint_keys = sync_by_column = True
+
+    id: Mapped[int] = mapped_column(primary_key=True)
+    room: Mapped[str] = mapped_column(sa.String(20), default="hall")
+    place: Mapped[int] = mapped_column(sa.SmallInteger)
+
+
+class Brace(Clocked, OnDemand):
+    __tablename__ = "braces"
+    __table_args__ = (sa.UniqueConstraint("upper_id", "lower_id"),)
+    sync_disjoint_keys = sync_by_column = True
+
+    id: Mapped[int] = mapped_column(primary_key=True)
+    upper_id: Mapped[int] = mapped_column(sa.ForeignKey("shelves.id"))
+    lower_id: Mapped[int] = mapped_column(sa.ForeignKey("shelves.id"))
+    screws: Mapped[int | None]
+    added: Mapped[datetime] = mapped_column(MOMENT, default=lambda: datetime.now(UTC))
+
+
+class Address(Clocked, OnDemand):
+    __tablename__ = "addresses"
+    __table_args__ = (
+        sa.Index("one_main", "owner", unique=True, sqlite_where=sa.text("main"), postgresql_where=sa.text("main")),
+    )
+    sync_disjoint_keys = True
+
+    id: Mapped[int] = mapped_column(primary_key=True)
+    owner: Mapped[int]
+    main: Mapped[bool]
+
+
+class Seat(Clocked, OnDemand):
+    __tablename__ = "seats"
+    __table_args__ = (sa.UniqueConstraint("number", deferrable=True, initially="DEFERRED"),)
+    sync_disjoint_keys = True
+
+    id: Mapped[int] = mapped_column(primary_key=True)
+    number: Mapped[int]

@@ -91,3 +91,33 @@ def test_a_queued_row_gets_the_defaults_of_new_columns(open_site):
     with site.transaction():
         apply(site.session, Price, {"format": 1, "table": "prices", "rows": [row]})
     assert site.sql("SELECT currency, tax FROM prices") == [("EUR", 19)]
+
+
+def test_retired_and_generated_columns_pause_nothing(new_site):
+    """Here the sites' model is the later one, which no longer maps the stars."""
+    eu, us = new_site(), new_site()
+    for site in (eu, us):
+        site.sql(ADD_COLUMN)
+    with Session(eu.engine) as there, Session(us.engine) as here:
+        there.add(NewNote(id="a", text="first", stars=5))
+        there.commit()
+        pull(here, [NewNote], lambda model, since: changes(there, model, since), eu.name)
+    storage = "STORED" if eu.url.get_backend_name() == "postgresql" else "VIRTUAL"
+    for site in (eu, us):
+        site.sql(f"ALTER TABLE notes ADD COLUMN size integer GENERATED ALWAYS AS (length(text)) {storage}")
+    for text in ("second", "third"):
+        eu.put("a", text)
+        us.pull(eu)
+    assert us.sql("SELECT text, stars FROM notes") == [("third", 5)]
+
+
+def test_an_old_process_does_not_retire_the_column_of_its_successor(open_site, orm):
+    """It stays paused after the new model has run."""
+    site = open_site(orm, "sqlite")
+    site.put("a", "old")
+    site.changes()
+    site.sql(ADD_COLUMN)
+    with Session(site.engine) as session:
+        changes(session, NewNote, 0)
+    with pytest.raises(ReplicationError, match="new column 'stars'"):
+        site.changes()

@@ -19,15 +19,23 @@ def spare_cells(columns: Sequence[Column]) -> Iterator[tuple[str, Any]]:
     for column in columns:
         if column.is_nullable:
             yield column.name, None
-    # Dates and small integers come last, because they have fewer values, and look like real data.
-    for column in sorted(columns, key=lambda each: each.is_small or each.kind not in (str, int, UUID)):
+    for column in sorted(columns, key=has_wide_range, reverse=True):
         for _ in range(_TRIES):
             if (value := _random_value(column)) is not None:
                 yield column.name, value
 
 
+def has_wide_range(column: Column) -> bool:
+    """Whether a random value is likely to fit. Dates and small integers have fewer values, and often a CHECK."""
+    return column.kind in (str, int, UUID) and not column.is_small and _takes_random_values(column)
+
+
+def _takes_random_values(column: Column) -> bool:
+    return not (column.is_restricted or column.is_array or column.choices)
+
+
 def _random_value(column: Column) -> Any:
-    if column.is_restricted or column.is_array or column.choices:
+    if not _takes_random_values(column):
         return None
     if column.kind is str:
         return secrets.token_hex(16)[: column.max_length]

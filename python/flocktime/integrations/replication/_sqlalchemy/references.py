@@ -3,13 +3,14 @@
 from __future__ import annotations
 
 from collections.abc import Iterator, Sequence
+from functools import lru_cache
 from typing import Any
 
 import sqlalchemy as sa
 
 from flocktime.integrations.replication._batch import ReplicationError
 from flocktime.integrations.replication._sqlalchemy.hiding import hides
-from flocktime.integrations.replication._sqlalchemy.statements import bound, chunks, is_among, plain_table
+from flocktime.integrations.replication._sqlalchemy.statements import bound, chunks, plain_table
 from flocktime.integrations.replication._sqlalchemy.unique import Values
 
 
@@ -46,9 +47,18 @@ def _deleted_parents(connection: sa.Connection, table: Any, rows: Sequence[Value
         if parent is table:
             wanted -= _constants(live, targets)  # the statement itself replaces these tombstones
         for group in chunks(list(wanted)):
-            query = sa.select(*targets).where(parent.c.deleted == sa.true(), is_among(targets, group))
-            for values in connection.execute(query).all():
+            parents = [values[0] for values in group] if len(targets) == 1 else group
+            for values in connection.execute(_tombstones_query(reference), {"parents": parents}).all():
                 yield reference, values
+
+
+@lru_cache(maxsize=1000)
+def _tombstones_query(reference: Any) -> Any:
+    """Building this query for each write would cost as much as running it."""
+    targets = [each.column for each in reference.elements]
+    target = targets[0] if len(targets) == 1 else sa.tuple_(*targets)
+    is_wanted = target.in_(sa.bindparam("parents", expanding=True))
+    return sa.select(*targets).where(reference.referred_table.c.deleted == sa.true(), is_wanted)
 
 
 def _constants(rows: Sequence[Values], columns: Sequence[Any]) -> set[tuple[Any, ...]]:

@@ -14,7 +14,7 @@ from sqlalchemy.dialects import mysql, postgresql, sqlite
 from flocktime.integrations._shared.columns import random_node, vendor_of
 from flocktime.integrations.replication._batch import ReplicationError
 from flocktime.integrations.replication._rules import VERSION
-from flocktime.integrations.replication._spares import spare_cells
+from flocktime.integrations.replication._spares import has_wide_range, spare_cells
 from flocktime.integrations.replication._sqlalchemy.references import check_inserted, check_updated
 from flocktime.integrations.replication._sqlalchemy.savepoints import is_refusal, savepoint
 from flocktime.integrations.replication._sqlalchemy.statements import (
@@ -73,11 +73,14 @@ def prepare_update(connection: sa.Connection, update: Any, parameters: Parameter
         if not uniques:
             continue
         read = {column.key: column for unique in [tombstones.key, *uniques] for column in unique.columns}
+        # Constants make no round trip, because MySQL would return a time as text.
+        constants = {key: value for key, value in assigned.items() if _is_constant(value)}
+        read = {key: column for key, column in read.items() if column.primary_key or key not in constants}
         new = [sa.type_coerce(assigned.get(key, column), column.type).label(None) for key, column in read.items()]
-        query = sa.select(*new).select_from(table)
+        query = sa.select(table.c.deleted, *new)
         if update.whereclause is not None:
             query = query.where(bound(update.whereclause, each))
-        rows = [dict(zip(read, row, strict=True)) for row in connection.execute(query)]
+        rows = [constants | dict(zip(read, row, strict=True)) for _, *row in connection.execute(query)]
         for row in tombstones.suspects(uniques, rows):
             if kept := tombstones.free_values(uniques, row):
                 raise tombstones.refusal(*kept[0])
@@ -89,15 +92,33 @@ def take_over_tombstone(mapper: Any, connection: sa.Connection, row: Any) -> Non
     if not _has_arbitrary_key(table):
         return
     (key,) = table.primary_key
-    tombstones = _Tombstones(connection, table)
-    has_check = any(isinstance(each, sa.CheckConstraint) for part in [table, *table.c] for each in part.constraints)
-    for unique in tombstones.uniques:
-        if not has_check and any(tombstones.spares(unique)):
-            continue  # prepare_insert frees the value, with one query for all rows
+    for unique in _hard_to_free(table, connection.dialect):
+        tombstones = _Tombstones(connection, table)
         attributes = {each.key: mapper.get_property_by_column(each).key for each in unique.columns}
         for holder in tombstones.holders(unique, {name: getattr(row, each) for name, each in attributes.items()}):
             if not tombstones.free(unique, holder):
                 setattr(row, mapper.get_property_by_column(key).key, holder[0])
+
+
+def _hard_to_free(table: Any, dialect: sa.Dialect) -> Iterator[Unique]:
+    """The constraints in which a tombstone may find no spare value. ``prepare_insert`` frees the others, for all rows at once."""
+    checks = [each for part in [table, *table.c] for each in part.constraints if isinstance(each, sa.CheckConstraint)]
+    checked_text = " ".join(getattr(check.sqltext, "text", "") for check in checks).lower()
+    checked = {column for check in checks for column in check.columns}
+    for unique in uniques_of(table, dialect):
+        columns = [
+            each for each in _changeable(table, unique) if each not in checked and each.name.lower() not in checked_text
+        ]
+        if not any(each.nullable or has_wide_range(describe(each, dialect)) for each in columns):
+            yield unique
+
+
+def _changeable(table: Any, unique: Unique) -> list[Any]:
+    """The columns of a constraint in which a tombstone may take another value."""
+    referenced = {each.column for reference in references_to(table) for each in reference.elements}
+    return [
+        each for each in unique.columns if not each.primary_key and each.computed is None and each not in referenced
+    ]
 
 
 def _has_arbitrary_key(table: Any) -> bool:
@@ -113,6 +134,12 @@ def _ignores_conflicts(insert: Any) -> bool:
     if insert._prefixes:
         return [str(prefix).upper() for prefix, _ in insert._prefixes] == ["OR IGNORE"]
     return "Nothing" in type(conflict_clause(insert)).__name__
+
+
+def _is_constant(value: Any) -> bool:
+    if isinstance(value, sa.Grouping):
+        value = value.element
+    return isinstance(value, sa.BindParameter) or not isinstance(value, sa.ClauseElement)
 
 
 def _assigned(statement: Any, parameters: Values) -> dict[str, Any]:
@@ -182,13 +209,10 @@ class _Tombstones:
             "instead. Restore or change the tombstone with include_deleted=True, or make one of these columns nullable"
         )
 
-    def spares(self, unique: Unique) -> Iterator[tuple[Any, Any]]:
+    def _spares(self, unique: Unique) -> Iterator[tuple[Any, Any]]:
         """The columns and values with which a tombstone could leave its place in a constraint."""
         dialect = self._connection.dialect
-        referenced = {each.column for reference in references_to(self._table) for each in reference.elements}
-        columns = {
-            each.name: each for each in unique.columns if not (each.primary_key or each.computed or each in referenced)
-        }
+        columns = {each.name: each for each in _changeable(self._table, unique)}
         for name, value in spare_cells([describe(each, dialect) for each in columns.values()]):
             # Text passes through a custom type, which may encrypt it.
             yield columns[name], value if isinstance(value, str) else stored_value(columns[name], value, dialect)
@@ -196,7 +220,7 @@ class _Tombstones:
     def free(self, unique: Unique, key: Any) -> bool:
         """Change one cell of a tombstone. Returns false if no cell can change."""
         update = self._table.update().where(self._is_deleted, is_among(self.key.columns, [key]))
-        for column, value in self.spares(unique):
+        for column, value in self._spares(unique):
             if unique.is_deferred and self._exists(column == value):
                 continue  # the database would refuse this value only at the commit
             try:
