@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from concurrent.futures import ThreadPoolExecutor
+
 import pytest
 
 from flocktime import Clock
@@ -173,6 +175,22 @@ def test_a_deferred_constraint_is_settled_too(new_site):
     us.update("Seat", 4, deleted=True)
     copy(eu, us, ["Seat"])
     assert us.sql("SELECT id, number FROM seats WHERE NOT deleted ORDER BY id") == [(2, 1), (3, 0)]
+
+
+@pytest.mark.parametrize("engine_name", ["postgresql"])
+def test_an_update_finds_a_row_that_is_inserted_again(pair):
+    """The update begins while the swap is uncommitted, and must reach both rows."""
+    eu, us = pair
+    for key in (1, 2):
+        eu.save("Brace", id=key, upper_id=key, lower_id=1)
+    copy(eu, us)
+    swap_braces(eu)
+    with ThreadPoolExecutor() as pool, us.transaction():
+        us.pull(eu, "Brace")
+        update = pool.submit(us.sql, "UPDATE braces SET screws = 9")
+        while not update.done() and not us.sql("SELECT 1 FROM pg_locks WHERE NOT granted"):
+            pass
+    assert us.sql("SELECT upper_id, screws FROM braces ORDER BY id") == [(2, 9), (1, 9)]
 
 
 def test_a_live_row_with_a_deleted_parent_is_reported(pair, caplog):

@@ -29,6 +29,12 @@ class Collisions:
         self._removed: list[tuple[str, str, str]] = []
         self._tried_columns: defaultdict[tuple[Writer, Key], set[str]] = defaultdict(set)
 
+    def clear(self) -> None:
+        """Forget what a rollback has undone."""
+        self._unsettled.clear()
+        self._removed.clear()
+        self._tried_columns.clear()
+
     def settle(self, write: Write, holders: Sequence[Holder]) -> bool:
         """End one collision of a refused write. Returns false if none can be ended."""
         if any(self._settle(write, holder) for holder in holders):

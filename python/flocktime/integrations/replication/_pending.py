@@ -7,12 +7,58 @@ A row in the way that has no write pending is a collision (``_collisions.py``).
 
 from __future__ import annotations
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass
 
 from flocktime.integrations.replication._collisions import Collisions
-from flocktime.integrations.replication._rules import Holder, values_of
-from flocktime.integrations.replication._writing import Write
+from flocktime.integrations.replication._rules import HANGING_S, Holder, Row, Table, values_of
+from flocktime.integrations.replication._writing import Write, Writer
+
+
+def write_rows(received: Mapping[Table, Sequence[Row]], collisions: Collisions | None) -> list[Write]:
+    """Merge rows into their tables, and return the writes of those that had something new."""
+    if not received:
+        return []
+    writers = [Writer(table) for table in received]
+    first = writers[0]
+    if not first.table.model.sync_disjoint_keys:  # one table, whose rows can neither collide nor wait for each other
+        writes = first.plan(received[first.table])
+        first.write(writes)
+        return writes
+    while True:
+        try:
+            # After an error, no row has stepped aside, and PostgreSQL has released the row locks.
+            with first.table.savepoint():
+                writes = [write for writer in writers for write in writer.plan(received[writer.table])]
+                _Pending(writes, collisions).run()
+        except _TableLockNeeded as needed:
+            _lock_table(needed.writer)
+            if collisions is not None:
+                collisions.clear()
+        else:
+            return writes
+
+
+class _TableLockNeeded(Exception):
+    """In PostgreSQL, an UPDATE that waits for a row matches nothing if that row is deleted and inserted again.
+
+    So writers must wait for the table instead. Its lock is taken before any row lock, or it would deadlock with them.
+    """
+
+    def __init__(self, writer: Writer) -> None:
+        self.writer = writer
+
+
+def _lock_table(writer: Writer) -> None:
+    """Keep other writers out until the commit. The wait is limited, because they queue behind it."""
+    table = writer.table
+    is_unlimited = table.run("SHOW lock_timeout") == "0"
+    if is_unlimited:
+        table.run(f"SET LOCAL lock_timeout = '{HANGING_S}s'")
+    table.run(f"LOCK TABLE {table.quoted_name()} IN EXCLUSIVE MODE")
+    if is_unlimited:
+        table.run("SET LOCAL lock_timeout = 0")
+    writer.has_table_lock = True
 
 
 @dataclass
@@ -25,7 +71,7 @@ class _Wait:
     is_for_parent: bool = False
 
 
-class Pending:
+class _Pending:
     """The writes of one transaction. Without ``collisions``, the first collision raises the database's error."""
 
     def __init__(self, writes: Sequence[Write], collisions: Collisions | None) -> None:
@@ -150,6 +196,8 @@ def _step_aside(wait: _Wait) -> bool:
             return True
     if holder.is_new or not writer.can_remove or writer.table.unmapped_columns():
         return False
+    if writer.table.vendor == "postgresql" and not writer.has_table_lock:
+        raise _TableLockNeeded(writer)
     writer.table.remove(row)
     holder.cells, holder.is_new = row, True
     return True

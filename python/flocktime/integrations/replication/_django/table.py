@@ -90,6 +90,9 @@ class ModelTable:
     def savepoint(self) -> Any:
         return transaction.atomic(self.alias)
 
+    def quoted_name(self) -> str:
+        return str(self._connection.ops.quote_name(self.name))
+
     def is_refusal(self, error: Exception) -> bool:
         return isinstance(error, IntegrityError | DataError)
 
@@ -265,7 +268,7 @@ class ModelTable:
 
     def _ask_catalogue(self, query: str) -> list[str]:
         schema = "main" if self.vendor == "sqlite" else None
-        names = {"table": self.name.strip('"`'), "schema": schema, "quoted": self._connection.ops.quote_name(self.name)}
+        names = {"table": self.name.strip('"`'), "schema": schema, "quoted": self.quoted_name()}
         with self._connection.cursor() as cursor:
             cursor.execute(re.sub(r":(\w+)", r"%(\1)s", query), names)
             return [name for (name,) in cursor.fetchall()]

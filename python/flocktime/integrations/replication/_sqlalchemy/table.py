@@ -76,6 +76,7 @@ class SessionTable:
             yield
 
     def savepoint(self) -> AbstractContextManager[object]:
+        self._session.flush()  # before the savepoint, whose rollback must not undo the changes of the caller
         return savepoint(self._connection())
 
     def is_refusal(self, error: Exception) -> bool:
@@ -231,8 +232,12 @@ class SessionTable:
         if self.vendor == "sqlite":  # each attached database has a catalogue of its own
             schema = schema or "main"
             query = query.replace("sqlite_master", f"{quote(schema)}.sqlite_master")
-        quoted = ".".join(quote(part) for part in (schema, self._table.name) if part)
-        return self._execute(sa.text(query), {"table": self.name, "schema": schema, "quoted": quoted}).scalars().all()
+        names = {"table": self.name, "schema": schema, "quoted": self.quoted_name()}
+        return self._execute(sa.text(query), names).scalars().all()
+
+    def quoted_name(self) -> str:
+        parts = self._connection().schema_for_object(self._table), self._table.name
+        return ".".join(self._bind.dialect.identifier_preparer.quote(part) for part in parts if part)
 
     def has_generated_key(self) -> bool:
         table = self._mapper.local_table
