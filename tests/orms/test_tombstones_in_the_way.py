@@ -160,3 +160,44 @@ def test_a_reference_of_several_columns_is_checked(base, new_session):
     session.execute(sa.insert(Page).values(book=book, number=3, previous=1))
     with pytest.raises(sa.exc.IntegrityError, match="cannot refer to the deleted row"):
         session.execute(sa.insert(Page).values(book=book, number=4, previous=2))
+
+
+@pytest.mark.parametrize("engine_name", ["sqlite", "postgresql"])
+@pytest.mark.parametrize("is_text", [False, True])
+def test_sqlalchemy_lets_a_row_enter_a_partial_index(base, new_session, engine_name, is_text):
+    """The main card is deleted, and another is chosen. Until then, the tombstone keeps its values."""
+
+    class Card(Hiding, base):
+        __tablename__ = "cards"
+        id = sa.Column(sa.Integer, primary_key=True)
+        owner = sa.Column(sa.Integer, nullable=False)
+        main = sa.Column(sa.Boolean)
+
+    condition = sa.text("main") if is_text else Card.main == sa.true()
+    sa.Index("one_main", Card.owner, unique=True, sqlite_where=condition, postgresql_where=condition)
+    session = new_session(base, engine_name)
+    session.add_all([Card(id=1, owner=7, main=True), Card(id=2, owner=7, main=False)])
+    session.execute(sa.delete(Card).filter_by(id=1))
+    for main, kept in [(None, 2), (False, 2), (True, 1)]:
+        session.get(Card, 2).main = main
+        session.flush()
+        assert session.scalar(sa.text("SELECT count(*) FROM cards WHERE owner = 7")) == kept
+
+
+@pytest.mark.usefixtures("apps")
+def test_django_lets_a_row_enter_a_partial_index(new_alias):
+    """The main card is deleted, and another is chosen."""
+
+    class Card(Clocked):
+        sync_hide_deleted = True
+        owner = models.IntegerField()
+        main = models.BooleanField()
+
+        class Meta:
+            constraints = (models.UniqueConstraint(name="one_card", fields=["owner"], condition=models.Q(main=True)),)
+
+    cards = Card.objects.using(new_alias(Card))
+    second = cards.create(owner=7, main=False)
+    cards.create(owner=7, main=True).delete()
+    cards.update(main=True)
+    assert cards.get(owner=7, main=True) == second

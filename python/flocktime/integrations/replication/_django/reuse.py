@@ -82,14 +82,16 @@ def _write(
 
 def _update(rows: Any, assigned: Values, write: Callable[[], T]) -> T:
     rows._for_write = True
-    uniques = [each for each in uniques_of(rows.model) if any(field in assigned for field in each.fields)]
+    uniques = [each for each in uniques_of(rows.model) if any(field in assigned for field in each.inputs)]
 
     def carefully() -> T:
         tombstones, updated = _Tombstones(rows.model, rows.db), _after_update(rows, uniques, assigned)
         keys, values = list(updated), list(updated.values())
         for at in tombstones.suspects(uniques, values):
             for unique, holder in tombstones.holders(uniques, values[at]):
-                if holder != keys[at] and not tombstones.free(unique, holder):
+                if holder == keys[at] or unique.excludes(rows.db, values[at]):
+                    continue
+                if not tombstones.free(unique, holder):
                     raise tombstones.refusal(unique, holder)
         return write()
 
@@ -102,7 +104,7 @@ def _after_update(rows: Any, uniques: Sequence[Unique], assigned: Values) -> dic
     for field, value in constants.items():
         if isinstance(value, models.Model):
             constants[field] = value.prepare_database_save(field)
-    read = list({field for each in uniques for field in each.fields if field not in constants})
+    read = list({field for each in uniques for field in each.inputs if field not in constants})
     stored = rows.values_list("pk", *(assigned.get(field, field.attname) for field in read))
     return {key: constants | dict(zip(read, values, strict=True)) for key, *values in stored}
 

@@ -244,10 +244,9 @@ class ModelTable:
         values = {
             field: models.Value(row.get(name), self._stored_by_column[name]) for name, field in self._by_column.items()
         }
-        by_name = {name: value for field, value in values.items() for name in (field.name, field.attname)}
         found = []
         for unique in uniques_of(self._model)[1:]:
-            if unique.condition and not unique.condition.check(by_name, using=self.alias):
+            if unique.excludes(self.alias, values):
                 continue
             columns = [field.column for field in unique.fields]
             for key in self._values(self._rows.filter(unique.collision(values)).order_by(), self.keys):

@@ -26,8 +26,22 @@ class Unique:
     #: The fields that the expressions read.
     fields: Sequence[Any]
     condition: Any
+    #: The fields whose change can make a row collide with a tombstone. They include those of the condition.
+    inputs: Sequence[Any]
     are_nulls_distinct: bool
     is_deferred: bool
+
+    def excludes(self, alias: str, values: Values) -> bool:
+        """Whether these values are known to keep a row out of a partial index."""
+        if not self.condition:
+            return False
+        cells = {
+            name: value if is_expression(value) else models.Value(value, getattr(field, "target_field", field))
+            for field, value in values.items()
+            for name in (field.name, field.attname)
+            if name in self.condition.referenced_base_fields
+        }
+        return cells.keys() == self.condition.referenced_base_fields and not self.condition.check(cells, using=alias)
 
     def collision(self, values: Values) -> Any:
         """The condition for stored rows that collide with these values."""
@@ -65,10 +79,13 @@ def _described(meta: Any, constraint: Any) -> Unique:
         plain = each.get_expression_for_validation() if hasattr(each, "get_expression_for_validation") else each
         expressions.append(plain.replace_expressions(generated))
     names = dict.fromkeys(path[0] for each in expressions for path in meta.model._get_expr_references(each))
+    condition = constraint.condition or Q()
+    inputs = [*names, *sorted(condition.referenced_base_fields - {"pk", "deleted"})]
     return Unique(
         expressions,
         [meta.get_field(name) for name in names],
-        constraint.condition or Q(),
+        condition,
+        [meta.get_field(name) for name in inputs],
         are_nulls_distinct=constraint.nulls_distinct is not False,
         is_deferred=constraint.deferrable is models.Deferrable.DEFERRED,
     )

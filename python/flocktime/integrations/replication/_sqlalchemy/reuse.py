@@ -29,7 +29,7 @@ from flocktime.integrations.replication._sqlalchemy.statements import (
     with_conflict_clause,
 )
 from flocktime.integrations.replication._sqlalchemy.table import describe, references_to, stored_value
-from flocktime.integrations.replication._sqlalchemy.unique import Unique, Values, uniques_of
+from flocktime.integrations.replication._sqlalchemy.unique import Unique, Values, named_columns, uniques_of
 from flocktime.integrations.replication._sqlalchemy.versions import VersionAbove, cell_versions, next_version
 
 
@@ -69,10 +69,10 @@ def prepare_update(connection: sa.Connection, update: Any, parameters: Parameter
     for each in parameters:
         assigned = _assigned(update, each)
         check_updated(connection, update, each, assigned)
-        uniques = [unique for unique in tombstones.uniques if any(column.key in assigned for column in unique.columns)]
+        uniques = [unique for unique in tombstones.uniques if any(column.key in assigned for column in unique.inputs)]
         if not uniques:
             continue
-        read = {column.key: column for unique in [tombstones.key, *uniques] for column in unique.columns}
+        read = {column.key: column for unique in [tombstones.key, *uniques] for column in unique.inputs}
         # Constants make no round trip, because MySQL would return a time as text.
         constants = {key: value for key, value in assigned.items() if _is_constant(value)}
         read = {key: column for key, column in read.items() if column.primary_key or key not in constants}
@@ -103,12 +103,9 @@ def take_over_tombstone(mapper: Any, connection: sa.Connection, row: Any) -> Non
 def _hard_to_free(table: Any, dialect: sa.Dialect) -> Iterator[Unique]:
     """The constraints in which a tombstone may find no spare value. ``prepare_insert`` frees the others, for all rows at once."""
     checks = [each for part in [table, *table.c] for each in part.constraints if isinstance(each, sa.CheckConstraint)]
-    checked_text = " ".join(getattr(check.sqltext, "text", "") for check in checks).lower()
-    checked = {column for check in checks for column in check.columns}
+    checked = {column for check in checks for column in named_columns(table, check.sqltext)}
     for unique in uniques_of(table, dialect):
-        columns = [
-            each for each in _changeable(table, unique) if each not in checked and each.name.lower() not in checked_text
-        ]
+        columns = [each for each in _changeable(table, unique) if each not in checked]
         if not any(each.nullable or has_wide_range(describe(each, dialect)) for each in columns):
             yield unique
 
@@ -194,7 +191,8 @@ class _Tombstones:
         query = sa.select(*self.key.columns).where(self._is_deleted, unique.collision(values))
         if self.key.applies_to(values):
             query = query.where(~self.key.collision(values))
-        return self._connection.execute(query).all()
+        keys = self._connection.execute(query).all()
+        return [] if keys and unique.excludes(self._connection, values) else keys
 
     def free_values(self, uniques: Sequence[Unique], values: Values) -> list[tuple[Unique, Any]]:
         """Change one cell of each tombstone that holds these values. Returns the constraint and key of each that cannot."""

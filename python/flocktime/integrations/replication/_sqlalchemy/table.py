@@ -21,7 +21,7 @@ from flocktime.integrations.replication._batch import SENT_ROWS, Column, Replica
 from flocktime.integrations.replication._catalogue import DEPENDENTS, GENERATED
 from flocktime.integrations.replication._rules import POSITION, VERSION, Holder, Reference, Row
 from flocktime.integrations.replication._sqlalchemy.savepoints import can_roll_back, is_refusal, savepoint
-from flocktime.integrations.replication._sqlalchemy.unique import Values, uniques_of, with_values
+from flocktime.integrations.replication._sqlalchemy.unique import uniques_of
 from flocktime.integrations.sqlalchemy import TimestampType
 
 #: The key in ``Table.info`` that marks a replicated table.
@@ -206,19 +206,13 @@ class SessionTable:
         keys = [sa.type_coerce(each, self._table.c[each.name].type) for each in self._mapper.primary_key]
         found = []
         for unique in uniques_of(table, dialect):
-            if unique.condition is not True and not self._satisfies(values, unique.condition):
+            if unique.excludes(self._connection(), values):
                 continue
             columns = [each.name for each in unique.columns]
             for key in self._execute(sa.select(*keys).where(unique.collision(values))):
                 if list(key) != [row[name] for name in self.keys]:
                     found.append(Holder(dict(zip(self.keys, key, strict=True)), columns, unique.is_deferred))
         return found
-
-    def _satisfies(self, values: Values, condition: Any) -> bool:
-        """The condition of an index may be plain text, so the values are also offered as a row under the table's name."""
-        table = self._mapper.local_table
-        row = sa.select(*(values[each.key].label(each.name) for each in table.c)).subquery(table.name)
-        return self._execute(sa.select(1).select_from(row).where(with_values(condition, values))).first() is not None
 
     def referenced_columns(self) -> Collection[str]:
         return {each.column.name for key in references_to(self._mapper.local_table) for each in key.elements}
