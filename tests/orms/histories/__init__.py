@@ -1,0 +1,1 @@
+"""Random histories of three databases, and a model that knows how they must end."""
