@@ -64,10 +64,12 @@ class Cluster:
             start_new_session=True,
         )
 
-    def ask(self, path: str, question: object = None) -> Any:
+    def ask(self, path: str, question: object = None, method: str | None = None) -> Any:
         """Ask the JobManager."""
         body = None if question is None else json.dumps(question).encode()
-        request = Request(f"http://127.0.0.1:{self.rest}{path}", body, {"Content-Type": "application/json"})
+        request = Request(
+            f"http://127.0.0.1:{self.rest}{path}", body, {"Content-Type": "application/json"}, method=method
+        )
         with urlopen(request, timeout=60) as answer:
             return json.load(answer)
 
@@ -95,10 +97,18 @@ class Cluster:
         return found
 
     def kill_taskmanager(self, job: str) -> None:
-        """Kill the TaskManager that runs a job."""
+        """Kill the TaskManager that runs a job, and start another, so that later tests have a whole cluster."""
         vertex = self.ask(f"/jobs/{job}")["vertices"][0]["id"]
-        [subtask] = self.ask(f"/jobs/{job}/vertices/{vertex}")["subtasks"]
+        subtask, *_ = self.ask(f"/jobs/{job}/vertices/{vertex}")["subtasks"]
         self.processes[subtask["taskmanager-id"]].kill()
+        name = f"successor-{len(self.processes)}"
+        self.processes[name] = self._start("taskmanager", name)
+
+    def cancel_jobs(self) -> None:
+        """Cancel all jobs that have not ended."""
+        for job in self.ask("/jobs")["jobs"]:
+            if job["status"] not in ("FINISHED", "FAILED", "CANCELED"):
+                self.ask(f"/jobs/{job['id']}?mode=cancel", method="PATCH")
 
     def finish(self, job: str) -> None:
         """Let a job close all windows and end."""

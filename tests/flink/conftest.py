@@ -1,4 +1,4 @@
-"""A cluster for all tests with Apache Flink."""
+"""A cluster and a Kafka broker for all tests with Apache Flink."""
 
 from __future__ import annotations
 
@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from typing import TYPE_CHECKING
 
 import pytest
+
+from tests.kafka.conftest import broker  # noqa: F401  # it is a fixture
 
 if TYPE_CHECKING:
     from tests.flink.clusters import Cluster

@@ -150,6 +150,23 @@ def test_idle_sources_are_refused(tmp_path: Path) -> None:
         run_on_flink(TUMBLING, on)
 
 
+@pytest.mark.parametrize(
+    ("columns", "name"),
+    [
+        ("`at` BIGINT, received AS `at` + 1", "received"),
+        ("`at` BIGINT, received BIGINT METADATA FROM 'file.size'", "received"),
+        ("received BIGINT, `at` AS received - 1", "at"),
+    ],
+)
+def test_times_that_are_not_stored_are_refused(columns: str, name: str, tmp_path: Path) -> None:
+    """The error names the computed or metadata column, and the way to use Kafka's timestamps."""
+    on = environment(None, 1)
+    storage = f"'connector' = 'filesystem', 'path' = '{tmp_path}', 'format' = 'csv'"
+    on.execute_sql(f"CREATE TABLE records ({columns}) WITH ({storage})")
+    with pytest.raises(ValueError, match=f"'{name}' is not a physical column .* leave arrival out"):
+        run_on_flink(TUMBLING, on)
+
+
 def test_names_and_times_may_be_odd(tmp_path: Path) -> None:
     """Names of columns have any characters, times are before 1970, and a record without time is put aside."""
     names = ["a`; DROP TABLE records; --", "select", "it's"]

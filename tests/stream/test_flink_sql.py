@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from contextlib import nullcontext
+from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -77,6 +78,52 @@ def test_sources_that_may_be_idle_are_refused(on: Environment, message: str) -> 
     assert all(statement.startswith("SHOW") for statement in on.statements)
 
 
+@pytest.mark.parametrize("option", ["json.ignore-parse-errors", "value.json.ignore-parse-errors"])
+@pytest.mark.parametrize("value", ["true", "TRUE", "false"])
+def test_a_disabled_guard_is_reported(option: str, value: str, caplog: pytest.LogCaptureFixture) -> None:
+    """The warning names the option that swallows the guard's error, and the job still runs."""
+    on = Environment(f",\n  '{option}' = '{value}'")
+    run_on_flink(windows(), on)
+    assert (f"{option} of the table records can also suppress ArrivalsStepBack" in caplog.text) == (value != "false")
+    assert on.statements[1:] == windows().flink_sql()
+
+
+def with_ttl(seconds: int, options: str = "") -> Environment:
+    on: Any = Environment(options)
+    on.settings = SimpleNamespace(get_idle_state_retention=lambda: timedelta(seconds=seconds))
+    return on
+
+
+@pytest.mark.parametrize("ttl", [0, 73])
+def test_upserts_need_no_watermark_and_no_guard(ttl: int, caplog: pytest.LogCaptureFixture) -> None:
+    """A query for the Kafka reader is submitted without a warning, even if it has early results."""
+    on = with_ttl(ttl, ",\n  'json.ignore-parse-errors' = 'true'")
+    query = windows(fs.Stream(time="at", unit="ms", max_delay=2), early=fs.Count(5))
+    run_on_flink(query, on)
+    assert on.statements[1:] == query.flink_sql()
+    assert "WATERMARK FOR" not in "".join(on.statements)
+    assert not caplog.records
+
+
+def test_message_timestamps_need_no_settings() -> None:
+    """As in the Kafka reader, a stream without a time column needs neither a unit nor a delay."""
+    assert windows(fs.Stream()).flink_sql() == windows(fs.Stream(unit="ms", max_delay=0)).flink_sql()
+
+
+@pytest.mark.parametrize(
+    ("on", "message"),
+    [
+        (with_ttl(72), "table.exec.state.ttl is 72 s, but a window accepts records for 72 s"),
+        (with_ttl(0, ",\n  'connector' = 'filesystem'"), "arrival is missing, .* is 'filesystem', not 'kafka'"),
+    ],
+)
+def test_upserts_need_a_topic_and_lasting_state(on: Environment, message: str) -> None:
+    """Both are checked before any statement changes something."""
+    with pytest.raises(ValueError, match=message):
+        run_on_flink(windows(fs.Stream(max_delay=2)), on)
+    assert all(statement.startswith("SHOW") for statement in on.statements)
+
+
 class Distinct:
     """A fold as users write it."""
 
@@ -116,6 +163,7 @@ def windows(stream: fs.Stream = STREAM, window: Any = TUMBLING, **options: Any) 
         (windows(fs.Stream(time="at", unit="us")), r"arrival is missing, .*: name its column, or use sql\(\)"),
         (windows(fs.Stream(time="at", arrival="received", max_delay=1)), "unit is missing: store the times as BIGINT"),
         (windows(lateness=0.0001), "0.0001 s is not a whole number of milliseconds, .*: round it"),
+        (windows(fs.Stream(), by="log_clock"), "'log_clock' is a column that the statement adds"),
         (windows(by="reason"), "'reason' is a column that the statement adds: choose another name"),
     ],
 )

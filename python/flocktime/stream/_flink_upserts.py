@@ -1,0 +1,114 @@
+"""The Flink statements for a Kafka topic, which update a window's result as its records arrive.
+
+They use no watermark, so no partition waits for another, and Flink itself drops no record as late.
+"""
+
+from __future__ import annotations
+
+from dataclasses import replace
+from typing import TYPE_CHECKING, Any, Final
+
+from flocktime.stream.sql import aggregates, latest_start, quoted, span
+from flocktime.stream.times import microseconds
+
+if TYPE_CHECKING:
+    from flocktime.stream.query import Query
+
+#: Columns that only these statements add to those of the records.
+RESERVED: Final = ("kafka_partition", "kafka_offset", "kafka_time", "kafka_ms", "log_clock", "window_number")
+#: The event time of a stream that has no time column: the message timestamp, in whole units of the stream.
+MESSAGE_TIME: Final = "message timestamp"
+UNITS_PER_MILLISECOND: Final = {"s": "0.001", "ms": "1", "us": "1000", "ns": "1000000"}
+
+# ``kafka_ms`` starts from minutes, because EXTRACT(EPOCH ...) depends on the time zone, and seconds overflow in 2038.
+MESSAGES: Final = """\
+CREATE TEMPORARY TABLE {messages} (
+    kafka_partition INT METADATA FROM 'partition' VIRTUAL,
+    kafka_offset BIGINT METADATA FROM 'offset' VIRTUAL,
+    kafka_time TIMESTAMP_LTZ(3) METADATA FROM 'timestamp' VIRTUAL,
+    kafka_ms AS CAST(TIMESTAMPDIFF(MINUTE, TO_TIMESTAMP_LTZ(0, 3), kafka_time) AS BIGINT) * 60000
+        + EXTRACT(SECOND FROM kafka_time) * 1000 + EXTRACT(MILLISECOND FROM kafka_time)
+) LIKE {records} (EXCLUDING WATERMARKS)"""
+
+# As in ``kafka.results``, a record's arrival is the log clock: the greatest timestamp in its partition so far.
+CLOCKED: Final = """\
+CREATE TEMPORARY VIEW {clocked} AS
+SELECT *, CASE
+    WHEN {is_incomplete} THEN 'bad'
+    WHEN {time} > log_clock + {max_lead} THEN 'future'
+    WHEN log_clock >= {first_expiry} THEN 'late'
+END AS reason
+FROM (
+    SELECT *,
+        CAST(FLOOR(kafka_ms * {scale}) AS BIGINT) AS `{message_time}`,
+        MAX(kafka_ms) OVER (PARTITION BY kafka_partition ORDER BY PROCTIME() ROWS UNBOUNDED PRECEDING) * {scale} AS log_clock
+    FROM {messages}
+)"""
+
+# A record that is late for its first sliding window may still be in time for the others.
+JOB: Final = """\
+EXECUTE STATEMENT SET BEGIN
+INSERT INTO {results}
+SELECT {group}, {aggregates}
+FROM ({windows})
+WHERE (reason IS NULL OR reason = 'late') AND log_clock < window_start + {lifetime}
+GROUP BY {group};
+INSERT INTO {asides}
+SELECT kafka_partition, kafka_offset, reason FROM {clocked} WHERE reason IS NOT NULL;
+END"""
+
+
+def with_time_column(query: Query) -> Query:
+    """The query with the message timestamp as its event time, unless it has a time column."""
+    stream = query.windowed.stream
+    if stream.time is not None:
+        return query
+    stream = replace(stream, time=MESSAGE_TIME, unit=stream.unit or "ms", max_delay=stream.max_delay or 0)
+    return replace(query, windowed=replace(query.windowed, stream=stream))
+
+
+def statements(query: Query, records: str, results: str, asides: str) -> list[str]:
+    """The statements for a query that has a time column and a unit, but no arrival."""
+    windowed, stream = query.windowed, query.windowed.stream
+    window: Any = windowed.window
+    unit: Any = stream.unit
+    size, step = microseconds(window.size), microseconds(window.step)
+    keep = microseconds(stream.max_delay or 0) + microseconds(windowed.lateness)
+    messages, clocked = quoted(f"{records}_messages", "`"), quoted(f"{records}_clocked", "`")
+    time = quoted(stream.time, "`")
+    keys = [] if windowed.by is None else [quoted(windowed.by, "`")]
+    start = latest_start(time, step, microseconds(window.offset), unit)
+    return [
+        f"DROP TEMPORARY VIEW IF EXISTS {clocked}",
+        f"DROP TEMPORARY TABLE IF EXISTS {messages}",
+        MESSAGES.format(messages=messages, records=quoted(records, "`")),
+        CLOCKED.format(
+            clocked=clocked,
+            # The key is part of the primary key of the results, in which NULL would make the job fail.
+            is_incomplete=" OR ".join(f"{column} IS NULL" for column in [time, *keys]),
+            time=time,
+            max_lead=span(microseconds(stream.max_lead), unit),
+            first_expiry=f"{start} + {span(step + keep, unit)}",
+            scale=UNITS_PER_MILLISECOND[unit],
+            message_time=MESSAGE_TIME,
+            messages=messages,
+        ),
+        JOB.format(
+            results=quoted(results, "`"),
+            group=", ".join([*keys, "window_start"]),
+            aggregates=", ".join(aggregates(query, "`")),
+            windows=_row_per_window(clocked, start, span(step, unit), size // step),
+            lifetime=span(size + keep, unit),
+            asides=quoted(asides, "`"),
+            clocked=clocked,
+        ),
+    ]
+
+
+def _row_per_window(table: str, start: str, step: str, windows: int) -> str:
+    """A ``SELECT`` that repeats each record for each of its windows, of which the latest begins at ``start``."""
+    if windows > 1:
+        numbers = ", ".join(map(str, range(windows)))
+        table += f" CROSS JOIN UNNEST(ARRAY[{numbers}]) AS windows(window_number)"
+        start += f" - CAST(window_number AS BIGINT) * {step}"
+    return f"SELECT *, CAST({start} AS BIGINT) AS window_start FROM {table}"
