@@ -13,6 +13,8 @@ import pickle
 import struct
 import zlib
 from collections.abc import Iterable
+from dataclasses import fields as dataclass_fields
+from dataclasses import is_dataclass
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
@@ -87,7 +89,7 @@ def decode(state: bytes) -> dict[str, Any]:
         raise_interrupt(error)
         raise InvalidState(
             f"a key or value in the state cannot be unpickled ({error_line(repr(error))}): "
-            "make its class importable under the name that it had when the run was saved"
+            "make its class importable with the name and fields that it had when the run was saved"
         ) from error
     return data
 
@@ -105,6 +107,41 @@ def check_keys(keys: Iterable[Any]) -> None:
                 f"the run cannot be saved, because the key {short_repr(key)} is not equal to a copy of itself: "
                 "use keys that compare by value, such as strings, tuples or frozen dataclasses"
             )
+
+
+def check_restored_keys(keys: list[Any], count: int | None) -> None:
+    """Refuse keys whose class has changed its fields. ``count`` is the number of different keys that were saved, if known."""
+    try:
+        for key in keys:
+            _check_fields(key)
+        different = len(set(keys))
+    except (AttributeError, TypeError) as error:
+        raise_interrupt(error)
+        raise _changed_keys(error_line(error)) from error
+    if count is not None and different < count:
+        raise _changed_keys(f"only {different:,} of the {count:,} saved keys still differ")
+
+
+def _check_fields(key: Any) -> None:
+    """Notice a renamed field even if it has a default, which would silently replace the saved value."""
+    if isinstance(key, tuple | frozenset):
+        for part in key:
+            _check_fields(part)
+    elif is_dataclass(key):
+        fields, saved = dataclass_fields(key), getattr(key, "__dict__", {})
+        former = [name for name in saved if name not in key.__dataclass_fields__ and not hasattr(type(key), name)]
+        for field in fields:
+            if field.compare:
+                if former and field.init and field.name not in saved:
+                    raise _changed_keys(f"{type(key).__name__} had the field {former[0]!r}, but now has {field.name!r}")
+                _check_fields(getattr(key, field.name))
+
+
+def _changed_keys(difference: str) -> InvalidState:
+    return InvalidState(
+        f"the class of the keys that by returns has changed ({difference}): restore its earlier fields, convert them in "
+        "__setstate__, or start without a state, which loses the open windows"
+    )
 
 
 def _unsavable(error: Exception) -> TypeError:

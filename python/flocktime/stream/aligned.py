@@ -151,12 +151,13 @@ class Aligned(Panes):
         return window
 
     def _reach(self, number: int, at: Any) -> None:
-        if number >= self._open_from:
+        was_closed = number < self._open_from
+        if not was_closed:
             self._plan_next(number, self.delay)
             self.plain.pop(number, None)
             self._close(number)
         if number >= self._kept_from and at >= (number + 1) * self.step + self.keep:
-            if self.keep > self.delay:
+            if was_closed or self.keep > self.delay:
                 self._plan_next(number, self.keep)
             self._expire(number)
 
@@ -168,7 +169,7 @@ class Aligned(Panes):
         states = self._states(number)
         found: list[Pane | Aside] = []
         has_room = self._count == 1 or number in self._tracked or self.open + len(states) <= self.max_open
-        if self._has_corrections and has_room:
+        if (self._has_corrections and has_room) or number in self._tracked:
             for key, state in states.items():
                 window = self._track(key, number, closed=False)
                 if not window.closed:
@@ -299,6 +300,14 @@ class Aligned(Panes):
         for at, number in data["timers"]:
             self._plan(at, number)
         self._restore_shared(data, windows)
+
+    def _replan(self, earlier: Panes, clock: Any) -> list[Window]:
+        self._open_from = max(self._open_from, self._passed(clock, earlier.delay))
+        self._kept_from = max(self._kept_from, self._passed(clock, earlier.keep))
+        self._latest = dict.fromkeys(self._latest, BEFORE_ALL)
+        for number in self.slices:
+            self._begin(number, max(number, self._kept_from), max(number, self._open_from))
+        return [window for tracked in self._tracked.values() for window in tracked.values()]
 
 
 def _spans(scale: Microseconds | Numbers, step: Any, count: int, many: int, first: int) -> list[tuple[Any, Any]]:

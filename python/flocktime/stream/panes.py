@@ -189,6 +189,21 @@ class Panes:
         """Continue from the result of ``to_data``. There must be no windows yet."""
         raise NotImplementedError
 
+    def retime(self, earlier: Panes, clock: Any) -> None:
+        """Plan restored windows again, because they were saved with the delays and triggers of ``earlier``."""
+        self._agenda.clear()
+        for waiting in self._waiting:
+            waiting.clear()
+        windows = self._replan(earlier, clock)
+        self.advance(clock)
+        for window in windows:
+            if window.changes:
+                self._changed(window, None, clock)
+
+    def _replan(self, earlier: Panes, clock: Any) -> list[Window]:
+        """Plan when windows close and expire, and return those that may await a trigger. No expired window opens again."""
+        raise NotImplementedError
+
     def _shared_to_data(self, places: dict[Window, int]) -> dict[str, Any]:
         """The part of ``to_data`` that all kinds of windows share. ``places`` has the index of each window that is saved."""
         return {

@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime.stream.folds import Folding
 from flocktime.stream.panes import Panes, Window
-from flocktime.stream.times import AFTER_ALL, Microseconds, Numbers
+from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 
 if TYPE_CHECKING:
     from flocktime.stream.query import Windowed
@@ -87,6 +87,8 @@ class Sessions(Panes):
         self._gap = self.step = scale.ticks(windowed.window.gap)  # type: ignore[union-attr]  # it is a session
         self._keys: dict[Any, _Key] = {}
         self._created = 0
+        #: Sessions that end by this time have expired under the delays of an earlier query.
+        self._expired_until = 2 * BEFORE_ALL
         #: Decides ties of the agenda. A comparison in Python could be interrupted while the heap is in disorder.
         self._planned = count()
 
@@ -104,7 +106,7 @@ class Sessions(Panes):
             session, other = other, None
         if session is None:
             self._scale.check(time)  # an error if it is NaN, which no comparison notices
-            is_late = end + self.keep <= clock
+            is_late = end + self.keep <= clock or end <= self._expired_until
             if is_late or self.open >= self.max_open:
                 self.missed = "late" if is_late else "full", ((self._scale.show(time), self._scale.show(end)),)
                 return
@@ -208,6 +210,7 @@ class Sessions(Panes):
                 }
                 for session in sessions
             ],
+            "expired_until": self._expired_until,
             "timers": [(at, places[session]) for at, _, (_, _, session) in planned if session in places],
         }
 
@@ -226,4 +229,13 @@ class Sessions(Panes):
         self._created, self.open = len(self._keys), len(sessions)
         for at, place in data["timers"]:
             self._plan(at, (sessions[place].number, next(self._planned), sessions[place]))
+        self._expired_until = data.get("expired_until", self._expired_until)
         self._restore_shared(data, sessions)
+
+    def _replan(self, earlier: Panes, clock: Any) -> list[Window]:
+        self._expired_until = max(self._expired_until, clock - earlier.keep)
+        sessions = [session for own in self._keys.values() for _, block in own.blocks for session in block]
+        for session in sessions:
+            session.due = session.end + (self.keep if session.closed else self.delay)
+            self._plan(session.due, (session.number, next(self._planned), session))
+        return [*sessions]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections import Counter, deque
 from collections.abc import AsyncIterable, AsyncIterator, Callable, Iterable, Iterator
 from contextlib import suppress
@@ -16,6 +17,7 @@ from flocktime._common.errors import error_line, short_repr
 from flocktime._common.log import logger
 from flocktime.events import EventBuffer
 from flocktime.events.waiting import Deadline, wait, wait_async
+from flocktime.stream._delivery import Delivery
 from flocktime.stream.outcomes import Aside, Pane
 
 if TYPE_CHECKING:
@@ -58,16 +60,33 @@ def panes(
 
 def _split(run: Run, steps: Iterator[None], aside: Callable[[Aside], object]) -> Iterator[Pane]:
     """Yield panes and call ``aside`` after each step. What the caller does not get stays in the run."""
-    waiting = run._windows.outcomes
+    waiting, delivery = run._windows.outcomes, _begin_loop(run)
     for _ in steps:
         while waiting:
             outcome = waiting[0]
             if isinstance(outcome, Pane):
+                delivery.earlier_error = sys.exception()
+                run._delivery, delivery.pane = delivery, outcome
                 del waiting[0]  # not by a call, after which a signal handler could raise an exception
-                yield outcome
+                try:
+                    yield outcome
+                except GeneratorExit:
+                    delivery.has_ended = True
+                    raise
+                delivery.pane = None
             else:
                 aside(outcome)
                 _remove(waiting, outcome)
+
+
+def _begin_loop(run: Run) -> Delivery:
+    """Take over from the previous loop. Only a cancelled task's pane is repeated, because a failing pane could fail forever."""
+    previous = run._delivery
+    pane = previous.pane if previous.is_cancelled() else None
+    previous.pane = None
+    if pane is not None:
+        run._windows.outcomes.appendleft(pane)
+    return Delivery()
 
 
 def _remove(waiting: deque[Pane | Aside], outcome: Aside) -> None:
@@ -127,13 +146,21 @@ async def panes_async(
 ) -> AsyncIterator[Pane]:
     """``panes`` for ``asyncio``. ``aside`` may be a coroutine function."""
     aside = aside or log_some()
-    waiting = run._windows.outcomes
+    waiting, delivery = run._windows.outcomes, _begin_loop(run)
     async for _ in _steps_async(run, records, finish):
         while waiting:
             outcome = waiting[0]
             if isinstance(outcome, Pane):
+                delivery.note_task()
+                delivery.earlier_error = sys.exception()
+                run._delivery, delivery.pane = delivery, outcome
                 del waiting[0]
-                yield outcome
+                try:
+                    yield outcome
+                except GeneratorExit:
+                    delivery.end()
+                    raise
+                delivery.pane = None
             else:
                 if isawaitable(done := aside(outcome)):
                     await done

@@ -1,0 +1,93 @@
+"""How saved windows continue after aggregates were added, removed, renamed or reordered."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+from typing import TYPE_CHECKING, Any, Final
+
+from flocktime.stream.folds import Add, ColumnFold, Folding, Get
+from flocktime.stream.windows import Sliding
+
+if TYPE_CHECKING:
+    from flocktime.stream.query import Query
+
+#: The state of an aggregate that has missed records of its window. Saved runs contain this text.
+UNKNOWN: Final = "unknown: the window began before the aggregate"
+
+
+def _is_unknown(state: Any) -> bool:
+    return type(state) is str and state == UNKNOWN
+
+
+@dataclass(frozen=True, repr=False)
+class _Added(ColumnFold):
+    """An aggregate whose result is ``None`` if any part of the window is ``UNKNOWN``."""
+
+    inner: Folding
+
+    def __post_init__(self) -> None:
+        """The inner fold reads the column."""
+
+    def create(self) -> Any:
+        return self.inner.create()
+
+    def adding(self, _get: Get) -> Add:
+        def add(state: Any, record: Any, time: Any) -> Any:
+            if not _is_unknown(state):
+                return self.inner.add(state, record, time)
+            self.inner.add(self.create(), record, time)  # a bad record is bad in every window
+            return state
+
+        return add
+
+    def merge(self, earlier: Any, later: Any) -> Any:
+        return UNKNOWN if _is_unknown(earlier) or _is_unknown(later) else self.inner.merge(earlier, later)
+
+    def result(self, state: Any) -> Any:
+        if _is_unknown(state):
+            return None
+        (value,) = self.inner.value(state).values()
+        return value
+
+    def to_data(self, state: Any) -> Any:
+        return state if _is_unknown(state) else self.inner.to_data(state)[0]
+
+    def from_data(self, data: Any) -> Any:
+        return data if _is_unknown(data) else self.inner.from_data([data])
+
+
+def folding_with_unknown(query: Query, names: list[str]) -> Folding:
+    """The folds of a query, of which the named folds accept the state ``UNKNOWN``."""
+    merges = isinstance(query.windowed.window, Sliding)
+    folds = dict(query.folds)
+    for name in names:
+        folds[name] = _Added(None, Folding(((name, folds[name]),), merges=merges))
+    return Folding(tuple(folds.items()), merges=merges)
+
+
+def keyed_states(windows: dict[str, Any]) -> list[tuple[Any, list[Any]]]:
+    """The key and the states of the folds, for each saved slice or session."""
+    if "sessions" in windows:
+        return [(session["key"], session["state"]) for session in windows["sessions"]]
+    return [pair for pairs in windows["slices"].values() for pair in pairs]
+
+
+def incomplete(windows: dict[str, Any], query: Query) -> list[str]:
+    """The names of the aggregates that are ``UNKNOWN`` in a saved window."""
+    pairs = keyed_states(windows)
+    return [name for at, (name, _) in enumerate(query.folds) if any(_is_unknown(states[at]) for _, states in pairs)]
+
+
+def rearrange(windows: dict[str, Any], saved_names: list[str], origins: dict[str, str | None]) -> None:
+    """Give saved windows and panes the aggregates in ``origins``, which maps each name to its saved name, if any."""
+
+    def rearranged(pane: tuple[Any, ...]) -> tuple[Any, ...]:
+        *window, value, kind, index, replaces = pane
+        value = {name: value.get(origin) for name, origin in origins.items()}
+        return *window, value, kind, index, [rearranged(each) for each in replaces]
+
+    for _, states in keyed_states(windows):
+        states[:] = [UNKNOWN if origin is None else states[saved_names.index(origin)] for origin in origins.values()]
+    for window in windows["sessions" if "sessions" in windows else "windows"]:
+        window["panes"] = [rearranged(pane) for pane in window["panes"]]
+    windows["outcomes"] = [(kind, rearranged(data) if kind == "pane" else data) for kind, data in windows["outcomes"]]

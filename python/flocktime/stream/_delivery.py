@@ -1,0 +1,92 @@
+"""The pane that a loop has received, but may not have handled yet."""
+
+from __future__ import annotations
+
+import sys
+from contextvars import ContextVar
+from typing import TYPE_CHECKING, Any, Final
+
+from flocktime.stream.outcomes import Aside, Pane
+
+if TYPE_CHECKING:
+    from asyncio import Task
+
+#: The tasks that the body of a loop starts inherit this variable, so they count as part of that body.
+_TURN: Final[ContextVar[object]] = ContextVar("flocktime.stream.turn")
+
+
+class Delivery:
+    """What one loop over ``panes`` or ``panes_async`` is handling.
+
+    Python closes a generator in the same way after ``break`` and after an exception. So the evidence of an interruption is an
+    exception that is being handled, or the state of the loop's task.
+
+    Attributes:
+        pane: the latest pane, until the loop asks for the next pane.
+        earlier_error: the exception that was already being handled when the pane was yielded.
+        has_ended: whether the loop was left.
+    """
+
+    def __init__(self) -> None:
+        self.pane: Pane | None = None
+        self.earlier_error: BaseException | None = None
+        self._task: Task[Any] | None = None
+        self._cancellations = 0
+        self._turn = object()
+        self.has_ended = self._was_interrupted = False
+
+    def __deepcopy__(self, memo: dict[int, Any]) -> Delivery:
+        return Delivery()  # the loop belongs to the original run
+
+    def note_task(self) -> None:
+        """Remember the task that receives the next pane."""
+        self._task, self._turn = _current_task(), object()
+        self._cancellations = self._task.cancelling() if self._task else 0
+        _TURN.set(self._turn)
+
+    def end(self) -> None:
+        """Note that the loop was left. If its task continues, a later cancellation does not concern the pane."""
+        self.has_ended = True
+        if not self.is_cancelled() and not self._has_task_failed():
+            self._task = None
+
+    def is_cancelled(self) -> bool:
+        """Whether the loop's task was cancelled after it received the pane."""
+        return self._task is not None and self._task.cancelling() > self._cancellations
+
+    def unhandled(self) -> Pane | None:
+        """The pane that a state must contain. A call from the loop's body or after ``break`` acknowledges the pane."""
+        if self.pane is None or self._was_interrupted or self.is_cancelled() or self._has_task_failed():
+            return self.pane
+        error = sys.exception()
+        if error is not None and error is not self.earlier_error and not isinstance(error, GeneratorExit):
+            self._was_interrupted = self.has_ended
+        elif not self._is_in_another_task():
+            self.pane = None
+        return self.pane
+
+    def follow_with(self, outcomes: list[Pane | Aside]) -> None:
+        """Forget the pane if the program has moved on, or if repeating it would overwrite one of these later results."""
+        pane = self.unhandled() if self.has_ended else self.pane
+        replaced = (old for each in outcomes if isinstance(each, Pane) for old in each.replaces)
+        if pane is not None and any(old[:4] == pane[:4] for old in replaced):  # the key and the window
+            self.pane = None
+
+    def _has_task_failed(self) -> bool:
+        # Unlike exception(), get_stack() lets asyncio still log an error that nobody retrieves.
+        task = self._task
+        return task is not None and task.done() and (task.cancelled() or bool(task.get_stack(limit=1)))
+
+    def _is_in_another_task(self) -> bool:
+        if self._task is None or self._task.done() or _TURN.get(None) is self._turn:
+            return False
+        return _current_task() not in (None, self._task)
+
+
+def _current_task() -> Task[Any] | None:
+    import asyncio  # takes longer to import than this package
+
+    try:
+        return asyncio.current_task()
+    except RuntimeError:  # another thread, or another framework
+        return None
