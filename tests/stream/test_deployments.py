@@ -5,7 +5,7 @@ from __future__ import annotations
 import asyncio
 import re
 import sys
-from contextlib import suppress
+from contextlib import aclosing, suppress
 from dataclasses import dataclass, make_dataclass
 from random import Random
 from typing import Any
@@ -13,7 +13,8 @@ from typing import Any
 import pytest
 
 import flocktime.stream as fs
-from flocktime import EventBuffer
+from flocktime import Clock, EventBuffer
+from flocktime.testing import ManualSource
 from tests.support import ROOT
 
 QUERY = fs.Stream(time="at", arrival="at", unit="s").window(fs.Tumbling(10), by="key").agg(n=fs.count())
@@ -86,6 +87,11 @@ def test_random_deployments_lose_nothing(window: Any, campaign: bool) -> None:
         assert ([aside.position for aside in asides], run.report().open) == (late, 0), seed
 
 
+async def source() -> Any:
+    for record in LOG:
+        yield record
+
+
 def waiting(run: fs.Run) -> str:
     return "".join(pane.key for pane in QUERY.start(state=run.save()).panes([], finish=False))
 
@@ -107,10 +113,6 @@ def test_a_handled_pane_is_not_repeated() -> None:
 def test_the_pane_of_a_task_survives(ending: str, expected: str) -> None:
     """A state from another task contains the pane that is being written, until the loop has handled it."""
     run, is_writing, is_written = QUERY.start(), asyncio.Event(), asyncio.Event()
-
-    async def source() -> Any:
-        for record in LOG:
-            yield record
 
     async def save() -> str:
         return waiting(run)
@@ -140,6 +142,68 @@ def test_the_pane_of_a_task_survives(ending: str, expected: str) -> None:
     assert next(run.panes([])).key == ("a" if ending == "cancel" else "b")
 
 
+@pytest.mark.parametrize("closes", [False, True])
+@pytest.mark.parametrize(("place", "expected"), [("in the write", "ab"), ("after break", "b"), ("in an attempt", "b")])
+def test_a_timeout_repeats_only_an_interrupted_pane(place: str, expected: str, closes: bool) -> None:
+    """A state and a new loop contain the pane if ``asyncio.timeout`` has ended the loop, but not after other timeouts."""
+    run = QUERY.start()
+
+    async def expire(timeout: asyncio.Timeout) -> None:
+        timeout.reschedule(0)
+        await asyncio.Event().wait()
+
+    async def write(timeout: asyncio.Timeout) -> None:
+        if place == "in the write":
+            await expire(timeout)
+        if place == "in an attempt":
+            with suppress(TimeoutError):
+                async with asyncio.timeout(None) as attempt:
+                    await expire(attempt)
+
+    async def main() -> None:
+        with suppress(TimeoutError):
+            async with asyncio.timeout(None) as timeout:
+                if closes:
+                    async with aclosing(run.panes_async(source())) as panes:
+                        await anext(panes)
+                        await write(timeout)
+                else:
+                    async for _ in run.panes_async(source()):
+                        await write(timeout)
+                        break
+                await expire(timeout)
+        assert waiting(run) == expected
+
+    asyncio.run(main())
+    assert "".join(pane.key for pane in run.panes([], finish=False)) == expected
+
+
+def test_a_second_save_keeps_the_interrupted_pane() -> None:
+    """Once a state from an ``except`` block contains the pane, a later state contains it too."""
+    run = QUERY.start()
+
+    async def main() -> None:
+        try:
+            async for _ in run.panes_async(source()):
+                raise OSError
+        except OSError:
+            assert waiting(run) == "ab"
+        assert waiting(run) == "ab"
+
+    asyncio.run(main())
+
+
+def test_an_exit_after_saving_repeats_nothing() -> None:
+    """A pane that ``save`` has acknowledged stays handled if the program then exits and saves again."""
+    run = QUERY.start()
+    try:
+        for _ in run.panes(LOG):
+            run.save()
+            sys.exit()
+    except SystemExit:
+        assert waiting(run) == "b"
+
+
 def test_a_renamed_aggregate_continues() -> None:
     """Both the waiting panes and the open windows have the new name."""
     run = QUERY.start()
@@ -164,10 +228,29 @@ def test_other_fields_of_a_key_are_refused(fields: Any, monkeypatch: pytest.Monk
         QUERY.start(state=state)
 
 
-def test_the_buffer_recipe_never_lowers_a_result() -> None:
-    """After a crash directly behind a write, the guide's loop repeats the value and continues from it."""
+def serve_buffer(*arguments: Any) -> None:
+    """Call the guide's recipe."""
     scope: dict[str, Any] = {}
     exec(re.findall(r"import pickle\n.*?(?=```)", (ROOT / "docs/guide/streams.md").read_text(), re.DOTALL)[0], scope)
+    scope["serve_buffer"](*arguments)
+
+
+def test_the_buffer_recipe_writes_only_panes() -> None:
+    """An aside that waits behind a pane reaches the side output, and not the sink."""
+    query = fs.Stream().window(fs.Tumbling(1), by="key").agg(total=fs.sum("n"))
+    time = ManualSource(1_700_000_000_000_000)
+    buffer, written, asides = EventBuffer(10, clock=Clock(source=time)), [], []
+    for key in "ab":
+        buffer.push({"key": key, "n": 1})
+    time.set(1_700_000_002_000_000)
+    buffer.push({"key": "c", "n": "no number"})
+    buffer.close()
+    serve_buffer(query, buffer, written.append, None, [].append, asides.append)
+    assert ([pane.key for pane in written], [aside.reason for aside in asides]) == (["a", "b"], ["bad"])
+
+
+def test_the_buffer_recipe_never_lowers_a_result() -> None:
+    """After a crash directly behind a write, the guide's loop repeats the value and continues from it."""
     query = fs.Stream().window(fs.Session(86_400), early=fs.Count(2)).agg(n=fs.count())
     stored, written = [None], []
 
@@ -182,5 +265,5 @@ def test_the_buffer_recipe_never_lowers_a_result() -> None:
             buffer.push({})
         buffer.close()
         with suppress(SystemExit):
-            scope["serve_buffer"](query, buffer, write, stored[-1], stored.append)
+            serve_buffer(query, buffer, write, stored[-1], stored.append)
     assert written == [2, 2, 4]

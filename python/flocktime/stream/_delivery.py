@@ -33,7 +33,7 @@ class Delivery:
         self._task: Task[Any] | None = None
         self._cancellations = 0
         self._turn = object()
-        self.has_ended = self._was_interrupted = False
+        self.has_ended = self._was_interrupted = self._was_cancelled = False
 
     def __deepcopy__(self, memo: dict[int, Any]) -> Delivery:
         return Delivery()  # the loop belongs to the original run
@@ -44,14 +44,20 @@ class Delivery:
         self._cancellations = self._task.cancelling() if self._task else 0
         _TURN.set(self._turn)
 
+    def leave(self) -> None:
+        """Note that the loop was left, and whether its task was cancelled then. ``asyncio.timeout`` soon resets that."""
+        self._was_cancelled, self.has_ended = self.is_cancelled(), True
+
     def end(self) -> None:
-        """Note that the loop was left. If its task continues, a later cancellation does not concern the pane."""
-        self.has_ended = True
+        """Note that the generator was closed. If the loop's task continues, a later failure does not concern the pane."""
+        self.leave()
         if not self.is_cancelled() and not self._has_task_failed():
             self._task = None
 
     def is_cancelled(self) -> bool:
-        """Whether the loop's task was cancelled after it received the pane."""
+        """Whether the loop's task was cancelled after it received the pane, and before it left the loop."""
+        if self.has_ended:
+            return self._was_cancelled
         return self._task is not None and self._task.cancelling() > self._cancellations
 
     def unhandled(self) -> Pane | None:
