@@ -56,7 +56,7 @@ def test_the_example_prints_what_its_readme_shows(
 
 @pytest.mark.parametrize("window", [fs.Tumbling(900), fs.Sliding(3600, every=900)], ids=["tumbling", "sliding"])
 def test_a_database_has_the_same_table(example: ModuleType, march: Any, window: Any, campaign: bool) -> None:
-    """In DuckDB, the query has the same values as in Python, without any difference."""
+    """In DuckDB, the query has the same values as in Python, apart from the rounding of the interpolation."""
     flights = example.read_flights(*range(1, 13)) if campaign else march
     stream = fs.Stream(time="departed", arrival="landed", max_delay=5 * 3600)
     query = stream.window(window, by="carrier", lateness=3600).agg(flights=fs.count(), delay=fs.mean("delay"))
@@ -67,3 +67,16 @@ def test_a_database_has_the_same_table(example: ModuleType, march: Any, window: 
     assert {(key, start): {"flights": count, "delay": delay} for key, start, count, delay in rows} == table
     assert corrections
     assert asides
+
+
+@pytest.mark.parametrize("window", [fs.Tumbling(3600), fs.Sliding(3 * 86_400, every=86_400)], ids=str)
+def test_quantiles_and_distinct_counts(example: ModuleType, march: Any, window: Any, campaign: bool) -> None:
+    """They are the same in DuckDB, apart from the rounding of the interpolation."""
+    flights = example.read_flights(*range(1, 13)) if campaign else march
+    windowed = fs.Stream(time="departed").window(window, by="carrier")
+    query = windowed.agg(p95=fs.quantile("delay", 0.95), delays=fs.distinct("delay"))
+    with duckdb.connect() as database:
+        database.register("flights", pd.DataFrame(flights))
+        rows = database.execute(query.sql("flights")).fetchall()
+    expected = {(key, start): (pytest.approx(p95, abs=1e-12), delays) for key, start, p95, delays in rows}
+    assert {(pane.key, pane.start): tuple(pane.value.values()) for pane in query.run(flights)} == expected

@@ -312,3 +312,20 @@ def test_what_sql_cannot_express_is_refused(query: fs.Query, message: str) -> No
     """The error names the part of the query, the reason and an alternative."""
     with pytest.raises(ValueError, match=message):
         query.sql()
+
+
+@pytest.mark.parametrize(
+    ("fold", "kind", "values"),
+    [
+        (fs.quantile("value", 0.25), "DOUBLE PRECISION", [1.0, 4.0, 9.0, None, math.nan]),
+        (fs.quantile("value", 0.5), "VARCHAR", ["9", "10", "100", "20"]),
+        (fs.distinct("value"), "DOUBLE PRECISION", [0.0, -0.0, 1.5, 1.5, None, math.nan]),
+        (fs.distinct("value"), "VARCHAR", ["70", "7", " 7", "7.0", "007", "-0.0", "0", "a", " a", "", "NA", None]),
+    ],
+)
+def test_quantiles_and_distinct_counts(postgres: str, fold: Any, kind: str, values: list[Any]) -> None:
+    """Databases read the same numbers, and skip the same missing values."""
+    query = fs.Stream(time="at", unit="s").window(TUMBLING).agg(it=fold)
+    (pane,) = query.run({"at": 1, "value": value} for value in values)
+    for found in in_databases(query, {"at": "INTEGER", "value": kind}, [(1, value) for value in values], postgres):
+        assert found == {(0,): (pane.value["it"],)}

@@ -7,6 +7,7 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime.stream._extremes import CODE, DASH
+from flocktime.stream._holistic import DECIMAL_TEXT, MISSING_TEXTS, _Distinct, _Quantile
 from flocktime.stream.columns import MISSING, Column
 from flocktime.stream.folds import _Count, _Max, _Mean, _Min, _Sum
 from flocktime.stream.times import UNITS, in_units, microseconds
@@ -48,14 +49,29 @@ _IS_NUMERIC_TEXT: Final = (
 #: A run compares such a column as numbers, but a database would put "10" before "9". The error says that "... is text".
 _REFUSAL: Final = f"CASE WHEN {_IS_NUMERIC_TEXT} THEN CAST(MAX({_TEXT}) || ' is text' AS INT) END"
 _COMPARED: Final = f"CASE WHEN {_REFUSAL} IS NULL THEN {{function}} FILTER (WHERE {_IS_TEXT} OR {_NOT_NAN}) END"
+_TRIMMED: Final = f"TRIM({_TEXT}, ' ')"
+_MISSING_TEXTS: Final = ", ".join(f"'{text}'" for text in sorted(MISSING_TEXTS))
+#: Text as ``distinct`` compares it: each number has one spelling.
+_CANONICAL: Final = (
+    f"CASE WHEN {_TRIMMED} IN ({_MISSING_TEXTS}) THEN NULL WHEN {_TRIMMED} !~ '^{DECIMAL_TEXT.pattern}$' THEN {_TEXT} "
+    f"WHEN {_TRIMMED} ~ '^[-0.]+$' THEN '0' WHEN STRPOS({_TEXT}, '.') = 0 THEN {_TRIMMED} "
+    f"ELSE RTRIM(RTRIM({_TRIMMED}, '0'), '.') END"
+)
+_COUNTED: Final = (
+    f"{{function}} FILTER (WHERE NOT {_IS_TEXT} AND {_NOT_NAN}) "
+    f"+ COUNT(DISTINCT CASE WHEN {_IS_TEXT} THEN {_CANONICAL} END)"
+)
+_OF_FLOATS: Final = "{function} FILTER (WHERE CAST({} AS DOUBLE PRECISION) <> 'NaN')"
 #: The function for each fold, and the expression around it that skips NaN, which databases count as a value.
 AGGREGATES: Final[dict[type, tuple[str, str]]] = {
     _Count: ("COUNT(*)", "{function}"),
     _Sum: ("SUM({})", f"{{function}} FILTER (WHERE {_NOT_NAN})"),
     # Some databases return a whole number for whole numbers.
-    _Mean: ("AVG(CAST({} AS DOUBLE PRECISION))", "{function} FILTER (WHERE CAST({} AS DOUBLE PRECISION) <> 'NaN')"),
+    _Mean: ("AVG(CAST({} AS DOUBLE PRECISION))", _OF_FLOATS),
     _Min: ("MIN({})", _COMPARED),
     _Max: ("MAX({})", _COMPARED),
+    _Quantile: ("PERCENTILE_CONT({q}) WITHIN GROUP (ORDER BY CAST({} AS DOUBLE PRECISION))", _OF_FLOATS),
+    _Distinct: ("COUNT(DISTINCT {})", _COUNTED),
 }
 
 #: Zones whose names PostgreSQL takes for abbreviations of winter time, and the regions that have the same time.
@@ -132,7 +148,8 @@ def check(query: Query, reserved: Sequence[str] = RESERVED) -> None:
     for name, fold in query.folds:
         if type(fold) not in AGGREGATES:
             raise ValueError(
-                f"{name}={fold!r} has no SQL equivalent: use count, sum, mean, min or max, or run the query in Python"
+                f"{name}={fold!r} has no SQL equivalent: use count, sum, mean, min, max, quantile or distinct, "
+                "or run the query in Python"
             )
     names = columns(query)
     if function := next((name for name in names if not isinstance(name, str)), None):
@@ -159,6 +176,8 @@ def aggregates(query: Query, mark: str = '"', skip_nan: bool = False) -> list[st
     for name, fold in query.folds:
         function, skipping_nan = AGGREGATES[type(fold)]
         column = quoted(getattr(fold, "column", None) or "", mark)
+        if isinstance(fold, _Quantile):
+            function = function.replace("{q}", f"CAST('{fold.q!r}' AS DOUBLE PRECISION)")
         if skip_nan:
             function = skipping_nan.replace("{function}", function)
         found.append(f"{function.replace('{}', column)} AS {quoted(name, mark)}")

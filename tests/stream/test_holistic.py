@@ -1,0 +1,148 @@
+"""``quantile`` and ``distinct`` are exact, and so are custom folds that work in place."""
+
+from __future__ import annotations
+
+import math
+import random
+import threading
+from collections import Counter
+from datetime import timedelta
+from decimal import Decimal
+from types import SimpleNamespace
+from typing import Any
+
+import numpy as np
+import pytest
+
+import flocktime.stream as fs
+
+STREAM = fs.Stream(time="at", arrival="received", unit="s", max_delay=5)
+WINDOWS = pytest.mark.parametrize("window", [fs.Tumbling(30), fs.Sliding(60, every=20), fs.Session(0.4)], ids=str)
+
+
+def log(count: int = 600) -> list[dict[str, Any]]:
+    """Records in disorder. ``sum("check")`` rejects a tenth of them."""
+    rng = random.Random(1)
+    return [
+        {
+            "at": index / 6 - rng.choice([0, 3, 15]) * rng.random(),
+            "received": index / 6,
+            "value": rng.choice([rng.random(), rng.randrange(3)]),
+            "check": "bad" if rng.random() < 0.1 else 1,
+        }
+        for index in range(count)
+    ]
+
+
+def folded(fold: Any, values: list[Any]) -> tuple[Any, int]:
+    """The result for one window, and the number of bad records."""
+    asides: list[fs.Aside] = []
+    records = [{"at": 1, "received": 1, fold.column: value} for value in values]
+    (pane,) = STREAM.window(fs.Tumbling(10)).agg(it=fold).run(records, aside=asides.append)
+    return pane.value["it"], len(asides)
+
+
+@WINDOWS
+@pytest.mark.parametrize("early", [None, fs.Count(7)], ids=str)
+def test_each_pane_is_exact(window: Any, early: Any) -> None:
+    """Corrections, rejected records and restores leave the same results as a calculation from all values."""
+    fractions = (0, 0.17, 0.5, 0.95, 1)
+    quantiles = {str(q): fs.quantile("value", q) for q in fractions}
+    query = STREAM.window(window, lateness=20, early=early).agg(
+        **quantiles, n=fs.distinct("value"), all=fs.collect("value"), check=fs.sum("check")
+    )
+    run, outcomes = query.start(), []
+    for index, record in enumerate(log()):
+        outcomes += run.feed([record])
+        if index % 97 == 0:
+            run = query.start(state=run.save())
+    values = [each.value for each in [*outcomes, *run.finish()] if isinstance(each, fs.Pane)]
+    assert values
+    for value in values:
+        assert value["n"] == len(set(value["all"]))
+        assert [value[name] for name in quantiles] == pytest.approx(np.quantile(value["all"], fractions))
+
+
+def test_forms_of_values() -> None:
+    """Numbers count in any form, missing values are skipped, and identifiers stay different."""
+    median, different, missing = fs.quantile("x", 0.5), fs.distinct("x"), [None, math.nan, "", "NA", "nan"]
+    assert folded(median, ["9", Decimal(10), np.int8(20), 100.0, "ERR", [1], *missing]) == (15, 2)
+    assert folded(median, [timedelta(1), 5, timedelta(3)]) == (timedelta(2), 1)
+    assert folded(median, [1, math.inf]) == (math.inf, 0)
+    assert folded(median, missing) == (None, 0)
+    assert folded(different, missing) == (0, 0)
+    assert folded(different, [7, "7", "7.0", np.int8(7), "0.1", 0.1, Decimal("0.1"), [1]]) == (2, 1)
+    assert folded(different, ["7", "007", "0e1", "0e2", ("NA",), 10**30, str(10**30), str(10**30 + 1)]) == (7, 0)
+
+
+@pytest.mark.parametrize("q", [95, -0.1, math.nan, "0.5", True])
+def test_q_is_a_fraction(q: Any) -> None:
+    """Any other argument is refused with an example."""
+    with pytest.raises((TypeError, ValueError), match=r"from 0 to 1.*0\.95"):
+        fs.quantile("x", q)
+
+
+@pytest.mark.parametrize("fold", [fs.quantile("x", 0.5), fs.distinct("x")], ids=repr)
+def test_flink_is_refused(fold: Any) -> None:
+    """The error names the aggregate."""
+    with pytest.raises(ValueError, match=r"it=.* use count, sum, mean, min or max on Flink"):
+        STREAM.window(fs.Tumbling(10)).agg(it=fold).flink_sql()
+
+
+def test_a_saved_quantile_keeps_its_fraction() -> None:
+    """The saved panes contain results for that fraction."""
+    windowed = STREAM.window(fs.Tumbling(10))
+    state = windowed.agg(it=fs.quantile("x", 0.5)).start().save()
+    with pytest.raises(fs.InvalidState, match=r"'quantile 0\.5', but is now 'quantile 0\.9'"):
+        windowed.agg(it=fs.quantile("x", 0.9)).start(state=state)
+
+
+def test_apply_warns_once_about_numeric_text(caplog: pytest.LogCaptureFixture) -> None:
+    """The function still gets the strings. Words and numbers cause no warning."""
+    fold = fs.apply(max, "cell of a CSV file")
+    for values in (["9", "A17"], [9, 10], [""]):
+        folded(fold, values)
+    assert not caplog.records
+    for _ in range(2):
+        assert folded(fold, ["9", "", "10"]) == ("9", 0)
+    assert caplog.text.count("only numeric strings") == 1
+
+
+@WINDOWS
+@pytest.mark.parametrize("style", ["into earlier", "into later", "with a lock"])
+def test_a_fold_may_work_in_place(window: Any, style: str) -> None:
+    """It counts each accepted record once, also if its state cannot be copied."""
+
+    class Views:
+        def create(self) -> Any:
+            return SimpleNamespace(views=Counter(), lock=threading.Lock() if style == "with a lock" else None)
+
+        def add(self, state: Any, record: Any) -> Any:
+            state.views[round(record["value"])] += 1
+            return state
+
+        def merge(self, earlier: Any, later: Any) -> Any:
+            target, other = (later, earlier) if style == "into later" else (earlier, later)
+            target.views.update(other.views)
+            return target
+
+        def result(self, state: Any) -> Any:
+            return state.views.total()
+
+    query = STREAM.window(window, lateness=20, early=fs.Count(7)).agg(views=Views(), n=fs.sum("check"))
+    assert {pane.value["views"] - pane.value["n"] for pane in query.run(log(), aside=lambda _: None)} == {0}
+
+
+@WINDOWS
+@pytest.mark.parametrize("extra", [None, threading.Lock()], ids=["copyable", "with a lock"])
+def test_a_fold_that_modifies_nothing_keeps_its_objects(window: Any, extra: Any) -> None:
+    """Its results contain the user's own records, even if it cannot merge an empty state."""
+    fold = SimpleNamespace(
+        create=lambda: None,
+        add=lambda state, record: state or record,
+        merge=lambda *states: max(states, key=lambda record: record["value"]),
+        result=id,
+    )
+    records = [record | {"extra": extra} for record in log(200)]
+    panes = STREAM.window(window, lateness=20).agg(it=fold).run(records)
+    assert {pane.value["it"] for pane in panes} <= set(map(id, records))
