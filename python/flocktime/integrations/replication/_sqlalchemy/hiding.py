@@ -2,22 +2,33 @@
 
 Loader criteria miss tables that a query does not name as entities, such as those in ``any()``, in a join object or in the
 subquery of an expired attribute. So a session marks its statements, and the compiler filters the FROM clause of each SELECT.
+A flush marks single values instead, so that ``reuse.py`` computes the same values when it looks for tombstones in their way.
 """
 
 from __future__ import annotations
 
+import re
+from collections.abc import Container
 from functools import cache
 from typing import Any, Final
 from weakref import WeakSet
 
 import sqlalchemy as sa
+from sqlalchemy.ext.compiler import compiles
 from sqlalchemy.orm import Session, with_loader_criteria
 from sqlalchemy.orm.interfaces import ORMOption
+from sqlalchemy.sql import visitors
 from sqlalchemy.sql.cache_key import HasCacheKey
 from sqlalchemy.sql.compiler import SQLCompiler
 from sqlalchemy.sql.selectable import FromGrouping
 
 from flocktime.integrations.replication._sqlalchemy.deletion import release_parents
+from flocktime.integrations.replication._sqlalchemy.statements import (
+    assigned_columns,
+    is_from_flush,
+    queried_values,
+    subqueries,
+)
 
 #: The execution option with which a statement sees tombstones.
 INCLUDE_DELETED: Final = "include_deleted"
@@ -34,6 +45,7 @@ def hide_tombstones(mapper: Any, mixin: type) -> None:
     """Hide the tombstones of a model. ``mixin`` is the base class of all replicated models."""
     _hiding.add(mapper.local_table)
     _filter_sessions(mixin)
+    _filter_flushes()
     _filter_selects()
     _watch_parents()
     for event in ("load", "refresh"):
@@ -66,6 +78,8 @@ def _filter_sessions(mixin: type) -> None:
             statement = statement._resolved  # in SQLAlchemy 2.0, options() would keep the first call's values
         if _sees_tombstones(state) or _is_marked(statement):
             return
+        if isinstance(statement, sa.Update):
+            statement = _without_updated_tombstones(statement, state.parameters)
         if isinstance(statement, sa.Update | sa.Delete):
             state.statement = _without_joined_tombstones(statement).options(mark, live_targets)
         elif statement.is_select or statement.is_dml or state.is_orm_statement:
@@ -78,12 +92,61 @@ def _sees_tombstones(state: Any) -> bool:
     return bool(state.execution_options.get(INCLUDE_DELETED) or (row is not None and row.info.get(INCLUDE_DELETED)))
 
 
+def _without_updated_tombstones(update: Any, parameters: Any) -> Any:
+    """Loader criteria miss a Core UPDATE. If it tests or assigns ``deleted``, as to restore a row, it is left alone."""
+    table = update.table
+    if not hides(table) or "parententity" in table._annotations:
+        return update
+    rows = parameters if isinstance(parameters, list | tuple) else [parameters or {}]
+    if "deleted" in assigned_columns(update).union(*rows) or table in _with_named_flag(update.whereclause):
+        return update
+    return update.where(table.c.deleted == sa.false())
+
+
+def _with_named_flag(expression: Any) -> set[Any]:
+    """The tables and aliases whose column ``deleted`` an expression reads, also in text or through a subquery's columns."""
+    parts: list[Any] = list(visitors.iterate(expression))
+    flags = [part for part in parts if isinstance(part, sa.ColumnClause) and part.name == "deleted"]
+    found = {getattr(column, "table", None) for flag in flags for column in flag.proxy_set}
+    texts = [part.text for part in parts if isinstance(part, sa.TextClause)]
+    if None in found or any(re.search(r"\bdeleted\b", text, re.IGNORECASE) for text in texts):
+        return {*_hiding, *(part for part in parts if isinstance(part, sa.Alias))}  # the name could belong to any table
+    return found
+
+
 def _without_joined_tombstones(statement: Any) -> Any:
     """An UPDATE or DELETE joins the other tables that its WHERE clause names."""
     named = () if statement.whereclause is None else statement.whereclause._from_objects
     joined = [source for source in dict.fromkeys(named) if source not in {statement.table}]
     flags = [flag for source in joined for flag in _filtered(source)[1]]
     return statement.where(*_are_false(flags)) if flags else statement
+
+
+class _FromLiveRows(sa.Grouping[Any]):
+    """Marks a value. Its subqueries skip tombstones, except in the tables whose column ``deleted`` it reads."""
+
+    inherit_cache = True
+
+
+@compiles(_FromLiveRows)
+def _compile_from_live_rows(value: _FromLiveRows, compiler: Any, **options: Any) -> Any:
+    compiler._flocktime_unfiltered = _with_named_flag(value)
+    sql = compiler.visit_grouping(value, **options)
+    del compiler._flocktime_unfiltered
+    return sql
+
+
+@cache
+def _filter_flushes() -> None:
+    """A flush does not pass through ``Session.execute``. This listener must precede the one that frees unique values."""
+
+    @sa.event.listens_for(sa.Engine, "before_execute", retval=True)
+    def mark_values(_connection: Any, statement: Any, many: Any, single: Any, options: Any) -> Any:
+        if is_from_flush(statement, options) and not options.get(INCLUDE_DELETED):
+            for key, value in queried_values(statement, many[0] if many else single).items():
+                if not any(query.get_execution_options().get(INCLUDE_DELETED) for query in subqueries(value)):
+                    statement = statement.values({statement.table.c[key]: _FromLiveRows(value)})
+        return statement, many, single
 
 
 @cache
@@ -94,8 +157,9 @@ def _filter_selects() -> None:
 
     def compose_filtered(compiler: Any, text: str, select: Any, *args: Any) -> Any:
         state, columns, sources, *rest = args
-        if _is_marked(compiler.statement):
-            filtered = [_filtered(source) for source in sources]
+        unfiltered = getattr(compiler, "_flocktime_unfiltered", None)
+        if unfiltered is not None or _is_marked(compiler.statement):
+            filtered = [_filtered(source, unfiltered or ()) for source in sources]
             sources = [source for source, _ in filtered]
             select = select.where(*_are_false([flag for _, flags in filtered for flag in flags]))
         return compose(compiler, text, select, state, columns, sources, *rest)
@@ -103,17 +167,17 @@ def _filter_selects() -> None:
     compiler_class._compose_select_body = compose_filtered
 
 
-def _filtered(source: Any) -> tuple[Any, list[Any]]:
+def _filtered(source: Any, unfiltered: Container[Any] = ()) -> tuple[Any, list[Any]]:
     """A part of a FROM clause whose joins match no tombstones, and the ``deleted`` flags that the WHERE clause must test."""
     if isinstance(source, FromGrouping):
-        inner, flags = _filtered(source.element)
+        inner, flags = _filtered(source.element, unfiltered)
         return inner.self_group(), flags
     if not isinstance(source, sa.Join):
         table = source
         while isinstance(table, sa.Alias | sa.TableSample):
             table = table.element
-        return source, [source.c.deleted] if hides(table) else []
-    (left, flags), (right, right_flags) = _filtered(source.left), _filtered(source.right)
+        return source, [source.c.deleted] if hides(table) and source not in unfiltered else []
+    (left, flags), (right, right_flags) = _filtered(source.left, unfiltered), _filtered(source.right, unfiltered)
     if source.full:  # it returns unmatched tombstones of both sides, and NULL for a missing row
         right_flags = [*flags, *right_flags]
         flags = [sa.func.coalesce(flag, sa.false()) for flag in right_flags]

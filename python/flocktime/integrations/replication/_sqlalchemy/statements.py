@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Mapping, Sequence
+from functools import lru_cache
 from typing import Any, Final, TypeVar
 
 import sqlalchemy as sa
@@ -32,6 +33,35 @@ def assigned_columns(statement: Any) -> set[str]:
     """The keys of the columns that an INSERT or UPDATE names."""
     selected = _by_key(dict.fromkeys(_part(statement, "_select_names")))
     return set(assignments(statement)).union(selected, *listed_rows(statement))
+
+
+def is_from_flush(statement: Any, options: Mapping[str, Any]) -> bool:
+    """Whether the ORM has built this INSERT or UPDATE to save objects.
+
+    Such a statement runs with its mapper's cache, unlike the statements of an event listener. A bulk statement from
+    ``Session.execute`` uses that cache too, but has annotations.
+    """
+    has_mapper_cache = isinstance(options.get("compiled_cache"), sa.util.LRUCache)
+    return has_mapper_cache and isinstance(statement, sa.Insert | sa.Update) and not statement._annotations
+
+
+def subqueries(expression: Any) -> list[Any]:
+    """The SELECTs in an expression, at any depth."""
+    return [part for part in visitors.iterate(expression) if isinstance(part, sa.SelectBase)]
+
+
+def queried_values(statement: Any, parameters: Mapping[str, Any]) -> dict[str, Any]:
+    """The values of an INSERT or UPDATE that contain a subquery, including defaults, by the keys of their columns."""
+    defaults = _queried_defaults(statement.table, "default" if statement.is_insert else "onupdate")
+    values = {key: value for key, value in defaults.items() if key not in parameters} | assignments(statement)
+    return {key: value for key, value in values.items() if subqueries(value)}
+
+
+@lru_cache(maxsize=1000)
+def _queried_defaults(table: Any, kind: str) -> dict[str, Any]:
+    """The default of a primary key is left out, because SQLAlchemy may have to run it before the INSERT."""
+    defaults = {each.key: getattr(each, kind) for each in table.c if not each.primary_key}
+    return {key: each.arg for key, each in defaults.items() if each and each.is_clause_element and subqueries(each.arg)}
 
 
 def plain_table(statement: Any) -> Any:
