@@ -1,4 +1,4 @@
-"""The examples of ``docs/guide/replication.md`` that need a server or a Django project."""
+"""The examples of ``docs/guide/replication.md`` that are not complete programs."""
 
 from __future__ import annotations
 
@@ -13,11 +13,76 @@ import pytest
 from tests.docs.pages import source
 from tests.support import environment
 
+SERVICE = """
+import os, sys, fastapi, httpx
+
+engine, app = create_engine(os.environ["DATABASE_URL"]), fastapi.FastAPI()
+Base.metadata.create_all(engine)
+{fragment}
+@app.post("/notes")
+def add_note(text: str):
+    with Session(engine) as session, session.begin():
+        session.add(Note(text=text))
+
+if __name__ == "__main__":
+    pull_from(*sys.argv[1:])
+    print(*Session(engine).scalars(select(Note.text)))
+"""
+
+USE_OF_FRAGMENTS = """
+import json
+from flocktime.integrations.replication.sqlalchemy import apply
+
+eu, us = Session(create_engine("sqlite://")), Session(create_engine("sqlite://"))
+for session in (eu, us):
+    Base.metadata.create_all(session.bind)
+    SQLModel.metadata.create_all(session.bind)
+intro, outro, bonus = Track(title="Intro"), Track(title="Outro"), Track(title="Bonus")
+eu.add_all([playlist := Playlist(id=1, tracks=[intro, outro, bonus]), User(email="ann@example.com")])
+eu.commit()
+playlist.tracks.remove(outro)
+eu.delete(bonus)
+eu.commit()
+pull(us, [Playlist, PlaylistTrack, Track, User], lambda model, since: changes(eu, model, since), source="eu")
+assert [track.title for track in us.get_one(Playlist, 1).tracks] == ["Intro"]
+assert us.get_one(User, 1).model_dump() == {"email": "ann@example.com", "id": 1}
+
+messages, key = [], uuid4()
+for text in "abc":
+    eu.merge(Note(id=key, text=text))
+    eu.commit()
+    messages += messages_of(changes(eu, Note))
+for at in (2, 0, 2, 1):
+    consume(us, messages[at])
+assert us.get_one(Note, key).text == "c"
+
+since = 0
+for event in reversed([Event(at=clock.now(), body={"paid": paid}) for paid in (1, 2)]):
+    eu.add(event)
+    eu.commit()
+    since = publish(eu, since)
+"""
+
+
+def first_model() -> str:
+    """The part of the complete program on which the fragments build."""
+    return source("guide/replication.md", "class Note").partition("def copy")[0]
+
+
+def test_the_sqlalchemy_fragments() -> None:
+    """Links and SQLModel rows are copied, messages may arrive in any order, and an event that commits late is published."""
+    fragments = [
+        source("guide/replication.md", text) for text in ("class Track", "class User", "def consume", "class Event")
+    ]
+    command = [sys.executable, "-c", "".join([first_model(), *fragments, USE_OF_FRAGMENTS])]
+    assert subprocess.check_output(command, env=environment(), text=True) == "{'paid': 2}\n{'paid': 1}\n"
+
 
 @pytest.mark.skipif(sys.platform == "win32", reason="uvicorn cannot inherit a socket on Windows")
 def test_replication_over_http(tmp_path: Path) -> None:
     """A note that is posted to the sender arrives in the receiver's database. A second pull changes nothing."""
-    (tmp_path / "notes.py").write_text(source("guide/replication.md", "def get_changes"), encoding="utf-8")
+    service = SERVICE.format(fragment=source("guide/replication.md", "def get_changes"))
+    (tmp_path / "notes.py").write_text(first_model() + service, encoding="utf-8")
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
         serve = [sys.executable, "-m", "uvicorn", "notes:app", "--fd", str(listener.fileno())]
