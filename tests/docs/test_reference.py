@@ -20,7 +20,7 @@ def page(name: str) -> str:
 
 
 def test_generated_pages_are_up_to_date() -> None:
-    """They change with the docstrings, the parsers and the metrics."""
+    """They change with the metrics."""
     stale = [name for name, text in reference.pages().items() if page(name) != text]
     assert not stale, "run ./check manual"
 
@@ -34,7 +34,8 @@ def test_each_exported_name_is_described() -> None:
 
 def test_each_command_and_flag_is_described() -> None:
     """Its flags are in its own section."""
-    sections = {section.partition("\n")[0]: section for section in re.split(r"\n#+ ", page("reference/commands.md"))}
+    commands = reference.site_pages()["reference/commands.md"]
+    sections = {section.partition("\n")[0]: section for section in re.split(r"\n#+ ", commands)}
     for parser in reference.parsers():
         for action in reference.arguments(parser):
             assert action.help, f"{parser.prog}: {action.dest}"

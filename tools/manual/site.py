@@ -8,12 +8,15 @@ from pathlib import Path
 
 from sphinx.cmd.build import build_main
 from sphinx.util.inventory import InventoryFile
-from tools.manual import api
+from tools.manual import api, reference
 
 HERE = Path(__file__).parent
 ROOT = HERE.parent.parent
 DOCS = ROOT / "docs"
 API = Path("reference/api.md")
+INDEX = DOCS / "index.md"
+#: The generated pages are listed before this item of the index.
+FIRST_REFERENCE = "- [Metrics]"
 #: The sections of the index that have one entry in the sidebar, with their folders.
 COLLAPSED = {"Guides": "guide", "Operations": "operations", "Reference": "reference", "Development": "development"}
 #: A link or a picture, or else a name in backticks.
@@ -29,16 +32,20 @@ def build(folder: Path) -> int:
         page: Path(page.name) for page in ROOT.glob("*.md")
     }
     names = api.linked_names(modules)
-    for page, place in places.items():
-        if page.suffix == ".md":
-            (source / place).write_text(_with_links(page, places, names), encoding="utf-8")
+    texts = {page: page.read_text(encoding="utf-8") for page in places if page.suffix == ".md"}
+    for name, text in reference.site_pages().items():
+        places[DOCS / name], texts[DOCS / name] = Path(name), text
+        title = text.partition("\n")[0].removeprefix("# ")
+        texts[INDEX] = texts[INDEX].replace(FIRST_REFERENCE, f"- [{title}]({name})\n{FIRST_REFERENCE}")
+    for page, text in texts.items():
+        (source / places[page]).write_text(_with_links(page, text, places, names), encoding="utf-8")
     _add_contents(source)
     _add_api(source, modules)
     failed = build_main(["--quiet", "--fail-on-warning", "--conf-dir", str(HERE), str(source), str(html)])
     return failed or _check_complete(html, names.values())
 
 
-def _with_links(page: Path, places: dict[Path, Path], names: dict[str, str]) -> str:
+def _with_links(page: Path, markdown: str, places: dict[Path, Path], names: dict[str, str]) -> str:
     """Exported names link to their descriptions. A link to a file that is not on the site becomes its path."""
 
     def replace(found: re.Match[str]) -> str:
@@ -54,7 +61,7 @@ def _with_links(page: Path, places: dict[Path, Path], names: dict[str, str]) -> 
         path = f"`{target.relative_to(ROOT).as_posix()}`"
         return path if text.strip("`/") in path else f"{text} ({path})"
 
-    parts = re.split(r"(```.*?```|^#[^\n]*)", page.read_text(encoding="utf-8"), flags=re.DOTALL | re.MULTILINE)
+    parts = re.split(r"(```.*?```|^#[^\n]*)", markdown, flags=re.DOTALL | re.MULTILINE)
     parts[::2] = [MARKUP.sub(replace, prose) for prose in parts[::2]]
     return "".join(parts)
 
