@@ -23,11 +23,14 @@ class Timing(NamedTuple):
     every: int = 60
     delay: int = 5
     lateness: int = 0
+    lead: int = 5
+    early: Any = None
 
     def query(self) -> fs.Query:
         window = fs.Tumbling(self.size) if self.size == self.every else fs.Sliding(self.size, every=self.every)
-        stream = fs.Stream(time="at", unit="ms", max_delay=self.delay, max_lead=5)
-        return stream.window(window, lateness=self.lateness).agg(offsets=fs.apply(frozenset, "offset"))
+        stream = fs.Stream(time="at", unit="ms", max_delay=self.delay, max_lead=self.lead)
+        windowed = stream.window(window, lateness=self.lateness, early=self.early)
+        return windowed.agg(offsets=fs.apply(frozenset, "offset"))
 
 
 class Job(kafka_job.Broker):
@@ -74,6 +77,10 @@ class Job(kafka_job.Broker):
                     self.table[row] = pane
         return written
 
+    def keep_metadata(self, fields: int | None) -> None:
+        """Shorten the commit's metadata. Version 0.2.0 writes six fields."""
+        self.commit["metadata"] = " ".join(self.commit["metadata"].split()[:fields])
+
     def counted(self) -> set[int]:
         return {offset for pane in self.table.values() for offset in pane.value["offsets"]}
 
@@ -100,7 +107,7 @@ def test_random_deployments(rng: Random, campaign: bool, changes_window: bool, h
     for _ in range(400 if campaign else 15):
         seconds = [second - rng.choice([0, 0, 0, 20]) for second in sorted(rng.choices(range(900), k=80))]
         log = [(second, second - rng.choice([-5, 0, 0, 3, 40, 150])) for second in seconds]
-        job = Job([*log, (9000, 9000)], rng.choice([1, 7, 100]), ("start", "end") if has_crashes else ("start",))
+        job = Job([*log, (9000, 9000)], rng.choice([1, 7, 100]), ("start", "end") if changes_window else ("start",))
         choices = windows if changes_window else [rng.choice(windows)]
         for end in [*sorted(rng.choices(range(8, 81, 8), k=7)), None]:
             timing = Timing(*rng.choice(choices), rng.choice([1, 30, 200]), rng.choice([0, 0, 29, 170]))
@@ -114,12 +121,12 @@ def test_random_deployments(rng: Random, campaign: bool, changes_window: bool, h
             assert changes_window or inside - pane.value["offsets"] <= reported
 
 
-@pytest.mark.parametrize("fields", [6, 9], ids=["metadata of 0.2.0", "current metadata"])
-def test_a_shorter_delay_emits_the_open_windows_once(fields: int) -> None:
+@pytest.mark.parametrize("fields", [6, None], ids=["metadata of 0.2.0", "current metadata"])
+def test_a_shorter_delay_emits_the_open_windows_once(fields: int | None) -> None:
     """It needs no new message, and the next restart repeats nothing."""
     job = Job(punctual(range(0, 1220, 10)))
     job.deploy(Timing(delay=600).query())
-    job.commit["metadata"] = " ".join(job.commit["metadata"].split()[:fields])
+    job.keep_metadata(fields)
     job.deploy(Timing().query())
     assert (job.counted(), job.asides) == (set(range(120)), [])
     assert job.deploy(Timing().query()) == []
@@ -131,6 +138,76 @@ def test_a_shorter_delay_leaves_finished_windows_alone() -> None:
     job.deploy(Timing(delay=100).query(), 3)
     job.deploy(Timing().query())
     assert (job.counted(), job.asides) == ({0, 1}, [])
+
+
+@pytest.mark.parametrize(
+    ("old", "fields"),
+    [
+        (Timing(30, 10, 40), None),
+        (Timing(30, 10, 40), 6),
+        (Timing(10, 10, 40, lead=60), 6),
+        (Timing(10, 10, 40, 30), None),
+    ],
+)
+def test_closed_windows_keep_their_records(old: Timing, fields: int | None) -> None:
+    """A shorter delay shrinks no row, even if the row overlaps an open window or still accepted corrections."""
+    job = Job([*((second, second - lag) for second in range(0, 300, 4) for lag in (0, 25)), (9000, 9000)])
+    closed = job.deploy(old.query(), 140)
+    job.keep_metadata(fields)
+    job.deploy(old._replace(delay=1, lateness=0).query())
+    assert [job.table[pane.start,].value for pane in closed] == [pane.value for pane in closed]
+    assert job.counted() | {aside.position for aside in job.asides} == set(range(150))
+
+
+def test_a_handover_emits_no_stale_early_pane() -> None:
+    """The early pane of two records does not replace the result of three records."""
+    job = Job(punctual(range(0, 100, 20)))
+    job.deploy(Timing(lateness=60).query())
+    assert job.deploy(Timing(delay=60, early=fs.Count(2)).query()) == []
+
+
+def test_an_early_trigger_does_not_hide_the_close() -> None:
+    """If one message fires the early trigger and closes the window, the joined pane is on time."""
+    panes = Job([(0, 0), (100, 100)]).deploy(Timing(lateness=8, early=fs.Every(5)).query())
+    assert [pane.kind for pane in panes] == ["on-time"]
+
+
+@pytest.mark.parametrize("new", [Timing(10, 10, lead=40), Timing(10, 10, lead=200), Timing(10, 10, lateness=200)])
+def test_a_change_during_an_upgrade_loses_nothing(new: Timing) -> None:
+    """A commit without a checksum is handed over, whether the new query needs more or fewer messages."""
+    job = Job([*punctual(range(0, 400, 2)), (9000, 9000)])
+    job.deploy(Timing(10, 10, 60).query(), 190)
+    job.keep_metadata(6)
+    job.deploy(new.query())
+    assert (job.counted(), job.asides) == (set(range(200)), [])
+
+
+def test_an_upgrade_records_the_query_without_a_new_message() -> None:
+    """The next deployment can then make a change that the old commit would have hidden."""
+    job = Job(punctual(range(400)))
+    job.deploy(Timing(10, 10, 60).query())
+    job.keep_metadata(6)
+    assert job.deploy(Timing(10, 10, 60).query()) == []
+    job.deploy(Timing(10, 10, 5, 55).query())
+    assert job.counted() == set(range(390))
+
+
+def test_an_upgrade_alone_changes_nothing(rng: Random, campaign: bool, caplog: pytest.LogCaptureFixture) -> None:
+    """Without a checksum, the same query emits the same outcomes and reports no change, even after a reset of the offsets."""
+    for _ in range(400 if campaign else 15):
+        seconds = [second - rng.choice([0, 0, 20]) for second in sorted(rng.choices(range(900), k=80))]
+        log = [(second, second - rng.choice([0, 0, 3, 40])) for second in seconds]
+        query = Timing(60, rng.choice([20, 60]), *rng.choices([0, 5, 70], k=2), rng.choice([5, 60])).query()
+        start, ends, outcomes = rng.choice([0, 20]), sorted(rng.sample(range(30, 81), 4)), []
+        for fields in (6, None):
+            job, panes = Job(log), []
+            job.commit = {"offset": start, "metadata": "", "leader_epoch": None}
+            for end in ends:
+                panes += job.deploy(query, end)
+                job.keep_metadata(fields)
+            outcomes.append((panes, [aside[:4] for aside in job.asides]))
+        assert outcomes[0] == outcomes[1]
+    assert "have changed" not in caplog.text
 
 
 def test_a_longer_window_with_deleted_messages_is_reported() -> None:

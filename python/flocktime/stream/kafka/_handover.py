@@ -7,7 +7,7 @@ usually emits nothing, and it may reject records that the earlier query had acce
 from __future__ import annotations
 
 from dataclasses import astuple
-from typing import Any
+from typing import Any, NamedTuple
 from zlib import crc32
 
 from flocktime.stream.outcomes import Aside, Pane
@@ -24,28 +24,38 @@ def timing_checksum(query: Query) -> int:
     return 1 + crc32(text.encode())
 
 
+class Unfinished(NamedTuple):
+    """Where the unfinished windows of an earlier query begin. The attributes are as in ``Commit``."""
+
+    kept_from_ms: int
+    open_from_ms: int
+
+
 class Handover:
     """Collects the results that replace the unfinished windows of an earlier query.
 
     Only the latest pane of each window is emitted, after all asides. An intermediate pane could overwrite a more complete result.
 
     Args:
-        open_from: The start of the earlier query's oldest unfinished window, as a time of the stream.
-        position: The committed offset. It becomes the index of the panes, so that they replace the earlier query's panes.
+        kept_from: The start of the first window to emit, as a time of the stream.
+        open_from: The start of the first window whose pane must replace the earlier query's panes.
+        position: The committed offset, which becomes the index of those panes.
     """
 
-    def __init__(self, open_from: Any, position: int) -> None:
-        self._open_from, self._position = open_from, position
+    def __init__(self, kept_from: Any, open_from: Any, position: int) -> None:
+        self._kept_from, self._open_from, self._position = kept_from, open_from, position
         self.panes: dict[tuple[Any, Any], Pane] = {}
 
     def includes(self, outcome: Pane | Aside) -> bool:
         """Whether the outcome may concern a record of an unfinished window."""
         if isinstance(outcome, Pane):
-            return bool(outcome.end > self._open_from)
-        return not outcome.windows or any(end > self._open_from for _, end in outcome.windows)
+            return bool(outcome.start >= self._kept_from)
+        return not outcome.windows or any(start >= self._kept_from for start, _ in outcome.windows)
 
-    def hold(self, pane: Pane) -> None:
-        """Keep a pane as the first result of its window."""
-        if pane.kind == "late":
-            pane = pane._replace(kind="on-time")
-        self.panes[pane.key, pane.start] = pane._replace(index=self._position, replaces=())
+    def hold(self, pane: Pane, position: int) -> None:
+        """Keep a pane, which was computed at this position, as the first result of its window."""
+        if pane.kind == "early":  # It may be stale by the committed offset, and an on-time pane will follow.
+            return
+        # If the earlier query has closed the window, its result from a later position is more complete and must win the upsert.
+        index = self._position if pane.start >= self._open_from else position
+        self.panes[pane.key, pane.start] = pane._replace(kind="on-time", index=index, replaces=())
