@@ -192,6 +192,16 @@ def test_an_upgrade_records_the_query_without_a_new_message() -> None:
     assert job.counted() == set(range(390))
 
 
+def test_a_change_that_an_old_commit_hides_is_not_silent(caplog: pytest.LogCaptureFixture) -> None:
+    """Both queries would have written the same commit. Only the first start after the upgrade warns."""
+    job = Job(punctual(range(400)))
+    job.deploy(Timing(10, 10, 60).query())
+    job.keep_metadata(6)
+    for _ in range(2):
+        job.deploy(Timing(10, 10, 5, 55).query())
+    assert caplog.text.count("did not record the query") == 1
+
+
 def test_an_upgrade_alone_changes_nothing(rng: Random, campaign: bool, caplog: pytest.LogCaptureFixture) -> None:
     """Without a checksum, the same query emits the same outcomes and reports no change, even after a reset of the offsets."""
     for _ in range(400 if campaign else 15):

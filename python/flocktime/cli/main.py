@@ -61,7 +61,7 @@ FAILED: Final = 3
 EXIT_CODES: Final = (
     "Exit codes: 0 means success. 1 means a negative result, such as a problem that was found. 2 means invalid usage or input. "
     "3 means that the command itself failed, for example because a package is missing or the output cannot be written. "
-    "128 + n means that signal n terminated the command."
+    "128 + n means that signal n terminated the command. Some commands, such as status, list other codes in their help."
 )
 _BROKEN_PIPE: Final = 128 + 13  # SIGPIPE, which Windows does not have
 #: Error handlers of a stream with which printing may raise ``UnicodeEncodeError``.
