@@ -1,4 +1,4 @@
-"""The unit files and manifests of ``docs/operations/deployment.md`` are valid and agree with each other."""
+"""The unit files and manifests of ``examples/deployment`` and ``docs/operations/deployment.md`` are valid and consistent."""
 
 from __future__ import annotations
 
@@ -22,6 +22,7 @@ from tests.support import ROOT, environment, needs_compiled_backend
 
 PAGE = ROOT / "docs" / "operations/deployment.md"
 BLOCKS = blocks(PAGE, PAGE.read_text(encoding="utf-8"))
+EXAMPLES = ROOT / "examples" / "deployment"
 KUBERNETES = "1.30"
 
 
@@ -33,8 +34,7 @@ def node_options(command: str) -> argparse.Namespace:
 
 def units() -> dict[str, str]:
     """The unit files by name, each with long lines joined."""
-    found = [block.code for block in BLOCKS if block.language == "ini"]
-    return {Path(text.splitlines()[0]).name: text.replace("\\\n", " ") for text in found}
+    return {file.name: file.read_text(encoding="utf-8").replace("\\\n", " ") for file in EXAMPLES.glob("*.service")}
 
 
 def test_units(tmp_path: Path) -> None:
@@ -65,7 +65,9 @@ def test_units_share_a_page() -> None:
 def objects() -> list[Any]:
     """The objects for Kubernetes: two for embedded members, and then those for nodes."""
     yaml = pytest.importorskip("yaml")
-    return [each for block in BLOCKS if block.language == "yaml" for each in yaml.safe_load_all(block.code)]
+    texts = [block.code for block in BLOCKS if block.language == "yaml"]
+    texts += [file.read_text(encoding="utf-8") for file in sorted(EXAMPLES.glob("*.yaml"))]
+    return [each for text in texts for each in yaml.safe_load_all(text)]
 
 
 def manifests() -> dict[str, Any]:

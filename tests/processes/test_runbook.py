@@ -30,9 +30,20 @@ from tests.unit.test_flock_reference import HOUR_S, is_right, off_by
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
 RUNBOOK = (ROOT / "docs" / "operations/runbook-wrong-clock.md").read_text(encoding="utf-8")
-ASK, ADVANCE_ON_PAGE, ADVANCE, VERIFY, SHOW_MOVE, MOVE = re.findall(
-    r"^```sh\n(.*?)^```", RUNBOOK, re.MULTILINE | re.DOTALL
-)
+ADVANCE_ON_PAGE, ADVANCE, SHOW_MOVE = re.findall(r"^```sh\n(.*?)^```", RUNBOOK, re.MULTILINE | re.DOTALL)
+MOVE = f"{SHOW_MOVE.strip()} --yes"
+VERIFY = 'flocktime status "$STATUS"'
+#: Step 2 as an operator's script would do it.
+ASK = """
+flocktime status "$STATUS" --json | python3 -c '
+import json, sys
+status = json.load(sys.stdin)
+print("state", status["state"])
+print("epoch", status["epoch"])
+print("timestamps_ahead_us", status["timestamps_ahead_us"])
+print("wrong", *(each["name"] for each in status["wrong"]))
+'
+"""
 
 KEY = new_key(1)
 YEAR_2051 = Clock(source=SkewedSource(offset=25 * 365.25 * 86_400.0))
@@ -178,7 +189,7 @@ def test_two_of_three_hosts_start_an_epoch(tmp_path: Path) -> None:
     """The command for host pages needs no quorum, refuses a lone host, and cures the stuck host when that returns."""
     pages = [tmp_path / f"{number}.page" for number in range(3)]
     shell = Shell(tmp_path, [])
-    command = f"exec 2>&1; STATUS='{pages[0]}'; {ADVANCE_ON_PAGE}"
+    command = f"exec 2>&1; FLOCKTIME_PAGE='{pages[0]}'; {ADVANCE_ON_PAGE}"
     with ExitStack() as stack:
         members = [stack.enter_context(Flock("127.0.0.1:0", key=KEY, page=page, round=ROUND_S)) for page in pages]
         for shared in filter(None, map(memory, pages)):

@@ -30,11 +30,18 @@ MAX_BYTES: Final = 8 * 1024 * 1024
 TIMEOUT_S: Final = 5.0
 
 DESCRIPTION = """\
-Show the status of a running flocktime node, using the address that you gave to its --status option. The exit code is 0 if
-the node is synchronised, or if it only monitors (--no-steer) and its clock is within the drift limit of the flock. It is 1
-if the node is not synchronised, and 2 if the node is unreachable. It is 3 if the check itself failed: wrong usage, a DNS
-failure, a missing package, or another service at that address. For a service that calls flocktime.instrument(), give the
-path of its host page, or no argument. The exit code is then also 1 if the host's timestamps are stuck in the future."""
+Show the status of a flock member. For a service that calls flocktime.instrument(), give the path of its host page, or no
+argument. For a flocktime node, give the address of its --status option. The exit code is 0 if the member is synchronised,
+or if it only monitors (--no-steer), is within the drift limit of the flock and does not suspect its own clock. It is 1 if
+the member is not synchronised, or if you check a host page whose timestamps are stuck more than 90 s in the future. It is 2
+if the node is unreachable, or if no member has reported on the host page for 10 s. It is 3 if the check itself failed: wrong
+usage, a DNS failure, a missing package, or another service at that address."""
+
+_LEGEND: Final = """\
+In the output, "correction" is the change that the member applies to its clock's rate, and "reference" is the distance of the
+whole flock from real time. A peer is "heard" if it has answered in the last 16 rounds. Its "offset" is its clock minus this
+member's clock, and "error" is the error bound of that offset. "delay" is the shortest recent round-trip time, and "rate" is
+the relative rate of the peer's oscillator. A "listening" peer answers, but has no vote yet."""
 
 
 class NoStatus(Exception):
@@ -54,6 +61,7 @@ _LOCAL: Final = frozenset({errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBU
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
+    parser.epilog = _LEGEND
     parser.add_argument(
         "address",
         metavar="ADDRESS",

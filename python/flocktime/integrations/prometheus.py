@@ -1,4 +1,9 @@
-"""Prometheus metrics for a clock, its host page and its flock."""
+"""Prometheus metrics for a clock, its host page and its flock.
+
+To attach a timestamp to a metric of your own, use an exemplar: ``counter.inc(exemplar={"flocktime": str(clock.now())})``.
+Exemplars appear only in the OpenMetrics format, and not in multiprocess mode. Never use a label, because each timestamp would
+create a new time series.
+"""
 
 from __future__ import annotations
 
@@ -47,7 +52,8 @@ class FlocktimeCollector(Collector):
 
     Args:
         clock: the clock of this process, or its flock. With the clock of ``instrument``, the metrics include the host's flock
-            member, whichever process that is.
+            member, whichever process that is. The member's counters restart when another process takes over, and its metrics
+            are omitted after 10 s without a report.
 
     >>> from prometheus_client import CollectorRegistry
     >>> registry = CollectorRegistry()
@@ -75,7 +81,7 @@ def record(clock: Clock, *, every: float = 5.0) -> None:
 
     A background thread writes the metrics to ``PROMETHEUS_MULTIPROC_DIR``, from which any worker can serve them. Counters are
     summed over all workers, and gauges show the maximum. The metrics of the flock member that ``instrument`` runs show their
-    latest value.
+    latest value, or ``NaN`` after 10 s without a report. The member's counters have the type gauge, so that they are not summed.
 
     Call this function once in each worker, after the fork. Empty the directory before the service starts, because it may still
     contain the metrics of killed workers.
