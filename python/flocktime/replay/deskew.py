@@ -336,6 +336,18 @@ def find_correction(
         ValueError: ``reference`` does not occur in the traces.
         TypeError: ``paths`` is a single path instead of a list.
 
+    >>> import json
+    >>> client = {"traceId": "7", "id": "1", "timestamp": 1_772_366_400_100_123, "duration": 5_000}
+    >>> server = {"traceId": "7", "id": "2", "parentId": "1", "timestamp": 1_772_366_397_101_123, "duration": 3_000}
+    >>> client |= {"kind": "CLIENT", "localEndpoint": {"serviceName": "shop"}}
+    >>> server |= {"kind": "SERVER", "localEndpoint": {"serviceName": "stock"}}
+    >>> with open("trace.json", "w") as file:
+    ...     json.dump([client, server], file)
+    >>> correction = find_correction(["trace.json"], reference="shop")
+    >>> correction.report()[0], correction.out_of_order
+    ('stock was 3,000.000 ms behind (2,999.000 to 3,001.000)', (1, 0))
+    >>> with open("corrected.json", "wb") as file:
+    ...     correction.write("trace.json", file.write)
     >>> find_correction(["missing.json"])
     Traceback (most recent call last):
     flocktime.replay.recording.LogError: missing.json: No such file or directory

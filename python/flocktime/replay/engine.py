@@ -79,6 +79,9 @@ class ReplayResult:
 def replay(recording: Recording, *, number: int = 1, make_clock: ClockFactory = unlimited_clock) -> ReplayResult:
     """Assign a timestamp to every event, then check both wall-clock times and timestamps against the causal edges.
 
+    Each process gets a clock without a drift limit, whose source returns the recorded times. An event that receives messages
+    merges the timestamps of their senders. The same input always produces the same timestamps.
+
     Args:
         recording: The result of ``read_log``.
         number: A number from 1 upwards that becomes part of the node ids. If you merge the events of several recordings,
@@ -86,10 +89,19 @@ def replay(recording: Recording, *, number: int = 1, make_clock: ClockFactory = 
         make_clock: Creates the clock of a process from a node id and a time source. Tests use it to inject broken clocks.
 
     Returns:
-        The timestamps, the inversions and a diagnosis of the clocks.
+        A ``ReplayResult`` with the timestamps, the inversions and a diagnosis of the clocks.
 
     Raises:
         LogError: The causal edges contain a cycle.
+
+    >>> from flocktime.replay import read_log
+    >>> result = replay(read_log(['shop {"shop":1}', "12:00:00.100 asks", 'stock {"stock":1, "shop":1}', "12:00:00.040 looks"]))
+    >>> len(result.by_wall_clock.inverted), result.contradictions
+    (1, 0)
+    >>> [event.process for timestamp, event in result.ordered()]
+    ['shop', 'stock']
+    >>> result.diagnosis.is_either  # with only two clocks, either may be wrong
+    True
     """
     readings = _readings(recording)
     timestamps, strayed = _timestamps(recording, readings, number, make_clock)

@@ -35,8 +35,8 @@ Correct clock skew in traces. Writes a copy of the input in which the spans from
 prints a report to standard error. Reads traces as JSON (OTLP, Jaeger, Zipkin v2), optionally compressed, and analyses all
 files together. If the traces do not show which clock is wrong, the times are left unchanged. If there are only two clocks,
 the service with more root spans is trusted, unless you pass --reference. Durations never change, and no pair of services
-ends up with more calls out of order. Exit codes, in order of precedence: 2 if a file cannot be read or written, 3 if no
-call or message connects two processes, otherwise 0."""
+ends up with more calls out of order. An existing output file is replaced only when the new file is complete. Exit codes, in
+order of precedence: 2 if a file cannot be read or written, 3 if no call or message connects two processes, otherwise 0."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:

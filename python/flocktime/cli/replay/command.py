@@ -39,7 +39,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     what = "a JSON trace file, a log with vector clocks, a directory with one recording, or - for standard input"
     parser.add_argument("files", nargs="*", action=Files, type=input_file, metavar="FILE", help=what)
     parser.add_argument("--sample", action="store_true", help="analyse the sample traces included with flocktime")
-    parser.add_argument("--output", type=Path, metavar="FILE", help="write the events in causal order as JSON Lines")
+    parser.add_argument(
+        "--output",
+        type=Path,
+        metavar="FILE",
+        help="write the events in causal order as JSON Lines, with keys such as timestamp, process, label, wall, file and line",
+    )
     parser.add_argument("--json", action="store_true", help="print the results as JSON")
     parser.add_argument(
         "--pattern",

@@ -26,7 +26,11 @@ class CallCost(NamedTuple):
 
     Attributes:
         caller: The name of the calling service.
-        service: The name of the called service.
+        service: The name of the called service, from its ``SERVER`` span. Without that span, the name is taken from the
+            caller's span: from ``remoteEndpoint``, ``service.peer.name``, ``peer.service``, ``db.system.name``, ``db.system``,
+            ``server.address``, ``net.peer.name``, the URL, the peer's address, ``gen_ai.provider.name``, ``gen_ai.system`` or
+            ``rpc.service``, in this order. If a service runs in several namespaces (``service.namespace`` or
+            ``k8s.namespace.name``), the name includes the namespace, as in ``staging/stock``.
         calls: The number of calls.
         p50_us: The median latency.
         p99_us: The 99th percentile, or ``None`` with fewer than 100 calls.
@@ -92,11 +96,19 @@ def slow_calls(paths: Sequence[FilePath], *, limits: Limits | None = None, on_re
         on_read: A progress callback. It receives the size in bytes of each chunk that was read.
 
     Returns:
-        The statistics. An unreadable file does not raise an exception, but is listed in ``errors``.
+        The statistics, as ``SlowCalls``. An unreadable file does not raise an exception, but is listed in ``errors``.
 
     Raises:
         TypeError: ``paths`` is a single path instead of a list.
 
+    >>> import json
+    >>> call = {"id": "1", "kind": "CLIENT", "timestamp": 1_790_000_000_000_000}
+    >>> call |= {"localEndpoint": {"serviceName": "orders"}, "remoteEndpoint": {"serviceName": "stock"}}
+    >>> with open("orders.json", "w") as file:
+    ...     json.dump([call | {"traceId": trace, "duration": us} for trace, us in zip("123", (2_000, 2_000, 32_000))], file)
+    >>> found = slow_calls(["orders.json"])
+    >>> found.costs_most.service, [(row.calls, row.p50_us, round(row.cost_us)) for row in found.calls]
+    ('stock', [(3, 2000, 10000)])
     >>> slow_calls(["missing.json"]).errors[0].reason
     'No such file or directory'
     """

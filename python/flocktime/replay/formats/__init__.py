@@ -31,6 +31,10 @@ _DAY_US: Final = 86_400_000_000
 def read_log(source: Source, *others: Source, pattern: str | None = None, limits: Limits | None = None) -> Recording:
     """Read one recording: traces as JSON (OTLP, Jaeger, Zipkin), or a log with vector clocks.
 
+    Files may be compressed, and encoded as UTF-8 or UTF-16. Spans can be mixed with logs and metrics, and a line can start with
+    a logger's prefix. Invalid values, spans and lines are skipped, and reported in ``Recording.notes``. A file without a valid
+    span is rejected, as is a log whose vector clocks have a gap or contradict each other.
+
     Args:
         source: The path of a file or directory, or the lines of a log, such as a list or an open text file.
         *others: Further parts of the same recording, such as one file per process: ``read_log(*paths)``.

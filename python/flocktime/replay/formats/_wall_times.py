@@ -4,9 +4,15 @@ Most loggers write a date and a time of day, in many forms; these are read::
 
     2026-03-01 12:00:00,123     2026-03-01T12:00:00.123456+01:00     2026/03/01 12:00:00     3/1/2026 12:00:00 PM
     Mar  1 12:00:00             I0301 12:00:00.123456                12:00:00.123            1772366400.123
-    20260301T120000Z
+    20260301T120000Z            20260301 12:00:00                    26/03/01 12:00:00       01.03.2026 12:00:00
+    Mar 1, 2026 12:00:00 PM     01/Mar/2026:12:00:00 +0100           1 mars 2026 12:00:00    2026年3月1日 12:00:00
+    Sun Mar  1 12:00:00 CET 2026
 
-A time without a zone is taken as UTC, since only differences are judged.
+Unix time is read if it has 13, 16 or 19 digits. Ten digits are read only before the host on a vector-clock line, or in the group
+``date`` of a pattern.
+
+A time without a zone is taken as UTC, since only differences are judged. The same applies to an unknown or ambiguous zone, such
+as ``IST`` or ``CST``. A missing year or date gets the value that is closest to the first complete time in the recording.
 """
 
 from __future__ import annotations
