@@ -10,19 +10,15 @@ import sys
 from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
-from types import CodeType
 from typing import Any
 
 from tests.addresses import with_own_peers
 from tests.support import ROOT, environment
-from tests.unit.flocks import until
 
 FENCE = re.compile(r"^(?P<indent> *)```(?P<language>\w*)(?: +(?P<mode>\w+))? *$")
 ELSEWHERE = {"service", "client", "skip"}
 MODES = {None, "test", "program", "file", "compiled", *ELSEWHERE}
 TIMESTAMP = re.compile(r"\d{5}_[\d-]{10}T[\d:.]{15}Z_\d{4}_[\da-f]{12}")
-#: A block that begins with this line asserts a quorum, which a flock lacks while a peer is paused. The test waits for it.
-READS_STATUS = "status = flock.status()\n"
 #: The documents whose examples run.
 DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/**/*.md")), ROOT / "examples/order/README.md"]
 
@@ -81,19 +77,7 @@ def run(block: Block, namespace: dict[str, Any], folder: Path) -> None:
     else:
         # Blank lines in front: what goes wrong is reported with the line of the document.
         code = compile("\n" * (block.line - 1) + source, str(block.path), "exec", dont_inherit=True)
-        if block.code.startswith(READS_STATUS):
-            until(lambda: _holds(code, namespace))
-        else:
-            exec(code, namespace)
-
-
-def _holds(code: CodeType, namespace: dict[str, Any]) -> bool:
-    """Whether the assertions of code that changes nothing are all true at once."""
-    try:
         exec(code, namespace)
-    except AssertionError:
-        return False
-    return True
 
 
 def run_commands(block: Block, folder: Path) -> None:

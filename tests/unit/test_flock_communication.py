@@ -82,6 +82,15 @@ def test_arguments_of_wrong_types(wrong: Any) -> None:
         assert flock.status().counters["received"] == 0
 
 
+def test_a_first_header_can_be_repeated() -> None:
+    """A replay cannot be detected until the sender has proved that it receives replies, so the header is merged again."""
+    with Flock(name="one", key=OLD) as one, Flock(name="two", key=OLD) as two:
+        request = one.header("two")
+        receipt = two.receive(request)
+        assert one.receive(two.reply(request)) > receipt
+        assert two.receive(request) > receipt
+
+
 def test_refused_headers() -> None:
     """Wrong signature, other key, no key, own header, repetition, unknown message: each has its own reason."""
     with (

@@ -100,6 +100,7 @@ def test_one_call_moves_the_flock(offset_s: int, epoch: int, on_a_page: bool, tm
         assert [member.metrics()["flocktime_joint_steps_total"] for member in members] == [1.0] * 4
         assert all(clock.epoch == 0 for clock in clocks) == (epoch == 0)
         assert until(lambda: members[0].state == "synchronised") and members[0].move_to_reference() is None
+        assert members[0].move_to_reference(dry_run=True) is None
 
 
 def test_a_dry_run_changes_nothing() -> None:

@@ -17,8 +17,8 @@ if TYPE_CHECKING:
 class PageError(_FileError):
     """A host page cannot be used. The file has not been modified.
 
-    This is an ``OSError``, with ``errno`` and ``filename`` set if they are known. ``docs/reference/host-page.md`` lists the
-    remedy for each reason.
+    This is an ``OSError``, with ``errno`` and ``filename`` set if they are known. ``docs/operations/troubleshooting.md`` lists
+    the remedy for each reason.
 
     Attributes:
         path: The path of the host page.
@@ -41,7 +41,16 @@ class PageError(_FileError):
 class LeaseExpired(ClockError):
     """The lease of a host page ran out before it could be renewed, usually because the disk is stalled, full or failing.
 
-    The clock issues timestamps again as soon as a renewal succeeds.
+    The clock issues timestamps again as soon as a renewal succeeds. ``clock.last`` and ``clock.page`` keep working meanwhile.
+
+    With ``on_expiry="block"`` or ``"extend"``, this error is raised if the operating system rejects the write. With ``"extend"``,
+    it is also raised if another process has been writing for ten seconds.
+
+    With ``on_expiry="error"``, it can also be raised on a healthy disk. Retry the call after a short pause in these cases:
+
+    - ``update`` merges a timestamp beyond the lease. This can happen if the drift limit is close to the lease or larger.
+    - The time source is a ``ManualSource`` or your own callable, and its time has passed the end of the lease. The background
+      thread does not read such a source, so it cannot renew the lease in advance.
 
     Attributes:
         path: The path of the host page.
@@ -59,13 +68,18 @@ class LeaseExpired(ClockError):
 def page_error(path: str, why: str, what: str, number: int) -> PageError:
     damaged = "its header is damaged" if what == "header" else "both of its lease records are damaged"
     failure = f"{what} failed: {os.strerror(number)}" if number else f"{what} failed"
+    size = "it is empty" if number == 0 else f"it has {number} bytes instead of 12288 or 16384"
+    remove = (
+        "Remove the file to start with a new node id. "
+        "New timestamps then sort after the old timestamps only if the OS clock is past them"
+    )
     complaint = {
         "os": "its directory does not exist" if (what, number) == ("creating it", ENOENT) else failure,
-        "size": "it is empty" if number == 0 else f"it has {number} bytes instead of 12288 or 16384",
-        "foreign": "it is not a host page of flocktime",
+        "size": f"{size}. {remove}",
+        "foreign": "it is not a host page of flocktime. Check the path. To create a host page, use a new file name",
         "version": f"its format has major version {number}, and this flocktime reads version 1. Upgrade flocktime",
-        "damaged": f"{damaged}. Remove the file to start with a new node id",
-        "copied": "it is a copy or a restored backup, so newer timestamps may exist. Remove the file to start with a new node id",
+        "damaged": f"{damaged}. {remove}",
+        "copied": f"it is a copy or a restored backup, so newer timestamps may exist. {remove}",
         "busy": f"process {number} does not finish writing to it. Resume that process (kill -CONT) or kill it",
         "unshared": "other processes use it, and this one has no access to their shared memory in /dev/shm. Give their "
         "containers the same /dev/shm and their users the same group, or stop the other processes",

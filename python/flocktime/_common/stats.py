@@ -122,14 +122,17 @@ class PageStatus(_Snapshot):
         path: The path of the file.
         id: The host page's identifier, as 32 hexadecimal digits.
         node: The node id in all of its timestamps.
-        found: The state in which this process found the host page.
+        found: The state in which this process found the host page. Each value gives the earliest point at which the clock
+            resumed. If the current time was later, the clock used the current time.
 
-            - ``"created"``: the file did not exist.
+            - ``"created"``: the file did not exist. The clock started at the OS clock's time, with a new node id.
             - ``"attached"``: it has been in use since boot. The clock resumed at the latest timestamp.
-            - ``"restarted"``: the machine has rebooted. The clock resumed at the persisted bound.
+            - ``"restarted"``: the machine has rebooted, or the shared memory was removed. The clock resumed at the persisted
+              bound, which is up to one lease ahead of the time of the shutdown, or three leases if the last write was torn.
             - ``"damaged"``: the shared memory was corrupt. The clock resumed at the persisted bound.
             - ``"restored"``: another program, such as a backup tool, modified the file, and the machine has rebooted. The
-              clock resumed from the modification time.
+              clock resumed one lease after the modification time, or at the persisted bound if that was later. An overwrite is
+              not detected within a few seconds of the backup, or if it preserves the modification time (``cp -p``).
         damaged_record: The lease record (0 or 1) that was unreadable when the file was opened, or ``None``.
         last: The latest timestamp of any process, or a timestamp in 1970 if none has been issued.
         leased_until: The end of the lease, which is persisted on disk. All timestamps are below it.
@@ -149,7 +152,8 @@ class PageStatus(_Snapshot):
             - ``"detached"``: the flock's last known time and rate until they are a minute old, then the OS clock. The member
               has left, has been silent for a minute, or its records are corrupt.
             - ``"page"``: the host page's own time. The OS clock has made an unconfirmed forward step, or disagrees with the
-              flock's last time.
+              flock's last time. Under libfaketime, or with a ``SkewedSource`` on top of a ``ManualSource``, a step of up to an
+              hour needs no confirmation.
         discipline_age: The age of the flock's last known time and rate, or ``None`` if the clocks follow no flock.
         discipline_writer: The id of the process that last published the flock's time, or ``None``.
         discipline_damaged: How often this process ignored a published record because its checksum was wrong.

@@ -14,7 +14,8 @@ from flocktime._common.former import add_keys, read_keys
 __all__ = ["Accusation", "Condition", "MemberOutcome", "Outcome", "Sample", "Summary", "Totals"]
 
 #: ``"honest"``: without a fault; ``"troubled"``: its process was stopped or its OS clock was wrong; ``"faulty"``: it sends wrong
-#: times, or its oscillator is broken.
+#: times, or its oscillator is broken. A condition holds for the whole run, also before and after the fault. If a single
+#: ``os_shift``, ``os_slew`` or ``sleep`` fault applies to all members, they remain honest.
 Condition = Literal["honest", "troubled", "faulty"]
 
 

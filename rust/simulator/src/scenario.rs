@@ -1,4 +1,5 @@
-//! A scenario: everything about a run except for its seed, as plain data. `docs/reference/simulation.md` describes the JSON.
+//! A scenario: everything about a run except for its seed, as plain data. `docs/development/scenario-format.md` describes
+//! the JSON.
 
 mod limits;
 

@@ -79,6 +79,8 @@ def test_a_file_of_another_length(length: int, complaint: str, page: Path, tmp_p
     reason, number, message = _refused(page)
     assert (reason, number) == ("size", None)
     assert complaint in message
+    assert "Remove the file" in message
+    assert "only if the OS clock is past them" in message
     assert page.stat().st_size == length
 
 
@@ -86,7 +88,10 @@ def test_a_foreign_file(page: Path) -> None:
     """Another kind of file with the same length is refused and not changed."""
     data = b"x" * 12288
     page.write_bytes(data)
-    assert _refused(page)[0] == "foreign"
+    reason, _, message = _refused(page)
+    assert reason == "foreign"
+    assert "Check the path" in message
+    assert "remove" not in message.lower()
     assert page.read_bytes() == data
 
 

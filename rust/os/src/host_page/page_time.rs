@@ -12,6 +12,8 @@
 //! | ahead by more | when a time service confirms it |
 //! | ahead of or behind a time that came from the flock | when a time service confirms it, after [`MEMBER_GONE_US`] |
 //!
+//! A suspend is no step, because the monotonic clock includes the time spent suspended. A paused virtual machine may look like a step.
+//!
 //! The functions here read no clock. All processes call them at once and without a lock: a lost update is repeated by the next
 //! comparison, and at worst begins a wait again.
 

@@ -3,6 +3,9 @@
 //! Only the published records show which member has the role. A lock would be kept by a process that is stopped. So a candidate
 //! waits: if the publisher writes again, the candidate is refused, and if it is silent for five rounds, the candidate takes its
 //! place. A publisher that was stopped for longer finds the record of its successor when it continues, and stops publishing.
+//!
+//! A successor starts from its OS clock and its peers, never from the previous member's time: the OS clocks may have been corrected, or
+//! the machine may have slept. It inherits only a drift limit that was raised for an automatic step back.
 
 use std::sync::Arc;
 use std::time::Duration;
