@@ -20,7 +20,12 @@ ELSEWHERE = {"service", "client", "skip"}
 MODES = {None, "test", "program", "file", "compiled", *ELSEWHERE}
 TIMESTAMP = re.compile(r"\d{5}_[\d-]{10}T[\d:.]{15}Z_\d{4}_[\da-f]{12}")
 #: The documents whose examples run.
-DOCUMENTS = [*sorted(ROOT.glob("*.md")), *sorted(ROOT.glob("docs/**/*.md")), ROOT / "examples/order/README.md"]
+DOCUMENTS = [
+    *sorted(ROOT.glob("*.md")),
+    *sorted(ROOT.glob("docs/**/*.md")),
+    ROOT / "examples/integrations/README.md",
+    ROOT / "examples/order/README.md",
+]
 
 
 @dataclass(frozen=True)

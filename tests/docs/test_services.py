@@ -24,7 +24,9 @@ from tests.support import ROOT, environment
 pytestmark = pytest.mark.processes
 
 PAGES = [
-    ROOT / "docs" / name for name in ("guide/integrations.md", "reference/integrations.md", "operations/deployment.md")
+    ROOT / "docs/guide/integrations.md",
+    ROOT / "docs/operations/deployment.md",
+    ROOT / "examples/integrations/README.md",
 ]
 FOUND = [block for page in PAGES for block in blocks(page, page.read_text(encoding="utf-8"))]
 SERVICES = [(block, command) for block, command in pairwise(FOUND) if block.mode == "service"]

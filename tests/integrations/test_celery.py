@@ -49,7 +49,7 @@ def test_connecting_again_replaces_the_clock() -> None:
 def test_a_solo_worker(caplog: pytest.LogCaptureFixture) -> None:
     """The documented program does what every integration must do. A task cannot have the same header twice."""
     on_a_page = 'Clock.open(os.environ.get("HOST_PAGE", "host.page"))'
-    names = recipe("guide/integrations.md", "import connect", (on_a_page, 'Clock(name="orders")'))
+    names = recipe("../examples/integrations/README.md", "import connect", (on_a_page, 'Clock(name="orders")'))
     app, reserve = names["app"], names["reserve"]
     app.conf.update(
         broker_url="memory://",

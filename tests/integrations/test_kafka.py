@@ -57,7 +57,7 @@ def test_aiokafka(broker: str, caplog: pytest.LogCaptureFixture) -> None:
     """It does what every integration must do, also with a message that is sent on."""
     sender, receiver = clocks()
     names = recipe(
-        "guide/integrations.md",
+        "../examples/integrations/README.md",
         "getone",
         AIOKafkaProducer=AIOKafkaProducer,
         AIOKafkaConsumer=AIOKafkaConsumer,

@@ -86,7 +86,7 @@ def test_one_way_delays_on_spans(serve: Serve) -> None:
     """The recipe puts the delay of each request on the span of the server, once the client was measured."""
     _, exporter, provider = traced(Clock())
     to_provider = ("on_receive=tag_transit))", "on_receive=tag_transit), tracer_provider=provider)")
-    names = recipe("reference/integrations.md", "def tag_transit", to_provider, provider=provider)
+    names = recipe("../examples/integrations/README.md", "def tag_transit", to_provider, provider=provider)
     host, port = serve(names["app"])
     with (
         names["flock"],

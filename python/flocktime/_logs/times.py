@@ -1,6 +1,9 @@
 """Converts written times to microseconds, and supplies a missing zone, year or date.
 
 ``replay.formats._wall_times`` knows the formats, but takes too long for each line. So it is asked once for each minute.
+
+If the year or the date is missing, the file's last line is placed near the latest timestamp of the other files. The file's
+modification time is used instead if it lies within the time of those timestamps, or if there are no timestamps.
 """
 
 from __future__ import annotations

@@ -132,6 +132,8 @@ class EventFeed:
         event, cannot be serialised as JSON, or exceeds 65,536 bytes as JSON. The remaining events are still published, and the
         ``flocktime`` logger reports the reason in at most one warning per minute.
 
+        A timestamp is too far ahead if it is more than a minute after the OS clock, the watermark and the previous event.
+
         Args:
             events: ``(timestamp, event)`` pairs from ``EventBuffer.drain``, and panes and asides from ``Run.feed``. In the JSON,
                 a ``datetime`` becomes an ISO 8601 string, NaN and infinity become ``null``, and any other unsupported object
@@ -178,6 +180,10 @@ class EventFeed:
 
         Send it with the response headers ``EventFeed.HEADERS``. The body ends after about 10 seconds, so that a worker can
         restart. The client then reconnects, passes your authentication again, and resumes after its last event.
+
+        If uvicorn runs in the main thread, open feeds end about a second after it begins to shut down. With other servers, keep
+        the graceful timeout above 11 s. A client that stops reading, such as a sleeping laptop, can keep its connection open
+        and delay the server's shutdown. Pass ``--timeout-graceful-shutdown 5`` to uvicorn to limit that delay to 5 s.
 
         Args:
             query: The request's query parameters, such as ``request.query_params`` in FastAPI or ``request.GET`` in Django.

@@ -1,4 +1,9 @@
-/** 32 hexadecimal digits. Timestamps compare with `<` and sort with `sort()`. */
+/**
+ * 32 hexadecimal digits. Timestamps compare with `<` and sort with `sort()`.
+ *
+ * `text()` and `fields()` accept only this form, and `stamp()` does not accept it. If you pass the wrong form or an invalid
+ * timestamp, these functions throw an error whose `name` is `"InvalidTimestamp"`.
+ */
 export type Timestamp = string;
 
 export interface Fields {
@@ -20,7 +25,16 @@ export function stamp(value: Partial<Fields> | string): Timestamp;
 /** A timestamp for people, as `str()` returns it in Python: `00000_2026-11-23T01:57:54.123456Z_0007_00000000002a`. */
 export function text(timestamp: Timestamp): string;
 
-/** A hybrid logical clock that follows the server's time, whatever the clock of the device says. */
+/**
+ * A hybrid logical clock that follows the server's time, whatever the clock of the device says.
+ *
+ * It uses the default drift limit of the Python clock. The clock merges the timestamp of every response that is ahead of
+ * `interval().latest` by at most the drift limit. Consecutive requests to two servers whose clocks are 0.3 s apart therefore
+ * keep their order, if the servers' drift limits allow that difference.
+ *
+ * A response that contradicts earlier responses does not change `interval()`, and sets `clock.problem` if it differs by more
+ * than the drift limit. After three contradicting responses in a row that agree with each other, the clock adopts their time.
+ */
 export class Clock {
   /** All options are for tests. `now` and `date` replace `performance.now` and `Date.now`. */
   constructor(options?: { fetch?: typeof fetch; now?: () => number; date?: () => number });
@@ -31,24 +45,47 @@ export class Clock {
   /** Why the latest response did not count, or `null`. */
   readonly problem: string | null;
 
-  /** The range in which the server's time lies, in milliseconds since 1970. It is infinite before the first response. */
+  /**
+   * The range in which the server's time lies, in milliseconds since 1970. It is infinite before the first response.
+   *
+   * The range is about as wide as the fastest round trip, and it grows by 0.4 ms per second until the next response. Timestamps
+   * use the earliest time in the range, so a browser normally does not push the server's clock ahead.
+   *
+   * Time spent asleep is measured by the device's wall clock, so setting that clock forward looks like sleep. In both cases,
+   * `interval()` widens by about that amount, and timestamps may be ahead of the server's time. The next response normally
+   * corrects the error.
+   *
+   * `interval()` does not include the error of the server's own clock. In addition, the server's timestamps can be ahead of its
+   * clock after it has merged a timestamp from elsewhere. `interval()` does not allow for that lead, which is at most the
+   * server's drift limit.
+   */
   interval(): { earliest: number; latest: number };
 
-  /** A new timestamp, greater than all that this clock has issued or merged. */
+  /**
+   * A new timestamp, greater than all that this clock has issued or merged.
+   *
+   * The exception: if a response shows that the clock was ahead of the server by more than the drift limit, the clock steps
+   * back.
+   */
   now(): Timestamp;
 
   /**
    * Merge a received timestamp, and return a new one that is greater.
    *
-   * Throws a `DriftError`, an `EpochError` or a `NodeCollision`, and then changes nothing. With `trusted`, the epoch may
-   * rise by any number of steps.
+   * Throws a `DriftError` if the timestamp is ahead of `interval().latest` by more than the drift limit, an `EpochError` if the
+   * epoch would rise by more than one or twice within a minute, or a `NodeCollision`. It then changes nothing. With `trusted`,
+   * the epoch may rise by any number of steps.
    */
   update(timestamp: Timestamp, options?: { trusted?: boolean }): Timestamp;
 
   /** `fetch` with timestamps in both directions. It bypasses the browser's cache. */
   readonly fetch: typeof fetch;
 
-  /** Give timestamps that this device issued before the first response their true time. Their order is kept. */
+  /**
+   * Give timestamps that this device issued before the first response their true time. Their order is kept.
+   *
+   * Before the first response, it throws an error named `"NotReady"`.
+   */
   restamp(timestamps: Timestamp[]): Timestamp[];
 }
 
@@ -60,8 +97,14 @@ export interface FeedEvent<Data = any> {
   data: Data;
 }
 
+/** The options of `fetch` also apply, such as `headers` for authentication. `cache` is ignored. */
 export interface FeedOptions extends RequestInit {
-  /** Begin after this timestamp. */
+  /**
+   * Begin after this timestamp.
+   *
+   * Omit `resume` to start at a timestamp from elsewhere, such as a snapshot's. That timestamp must not be ahead of the feed's
+   * watermark, or you receive a `"gap"`.
+   */
   after?: Timestamp;
   /** `after` is a `stamp` that this feed has delivered. If the server's log does not contain it, you receive a `"gap"`. */
   resume?: boolean;
@@ -75,7 +118,13 @@ export interface FeedOptions extends RequestInit {
 /**
  * The events of an `EventFeed` as a stream. If the connection is lost, it continues after the last event.
  *
- * Throws a `TypeError` if the URL is invalid. In Node, it must be complete.
+ * The stream reads from its connection only when you request a value, and `reader.cancel()` closes the connection. If rendering
+ * is slow and you need only the latest state, read continuously and render on a timer. `tee()` shares one connection, but
+ * everything that its slower reader has not yet read stays in memory, without a limit.
+ *
+ * Throws a `TypeError` if the URL is invalid. In Node, it must be complete. The stream ends with a `"FeedError"` if the
+ * response is not an event feed (status 403, for example), or if an event is malformed or longer than 100,000 characters. After
+ * a network error, 10 s of silence, or the status 408, 429 or 5xx, the stream reconnects instead.
  */
 export function events(url: string | URL, options?: FeedOptions): AsyncStream<FeedEvent>;
 
@@ -93,11 +142,14 @@ export interface OrderedEvent extends FeedEvent {
  *
  * An event waits until all feeds have reached its timestamp, except those that have not advanced for `maxSilence`
  * milliseconds. It waits for at most `maxWait` milliseconds, by default without a limit. An invalid `maxWait` throws a
- * `RangeError`.
+ * `RangeError`. With `maxWait`, up to 10,000 events are read ahead in each feed.
+ *
+ * The merged stream contains no `"watermark"` values, and it ends with an error if any feed does.
  */
 export function inOrder(
   feeds: ReadableStream<FeedEvent>[],
   options?: { maxSilence?: number; maxWait?: number },
 ): AsyncStream<OrderedEvent>;
 
+/** In Safari, `for await` works on this stream, but not on the result of its `pipeThrough`. */
 export type AsyncStream<Item> = ReadableStream<Item> & { [Symbol.asyncIterator](): AsyncIterableIterator<Item> };

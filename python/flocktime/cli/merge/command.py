@@ -31,7 +31,8 @@ Combine the logs of several services into one log in causal order, and print it 
 placed by its flocktime timestamp, or else by the ordinary time that it states. Plain text, JSON, logfmt and CSV are supported,
 including the line prefixes of Docker, Kubernetes and journald. A traceback stays with its log record. Large logs are sorted in
 temporary files in TMPDIR. The exit code is 0 if all files were merged, 1 if a file has no times at all or is unreadable, 2 if a
-file does not exist, and 3 if the output cannot be written."""
+file does not exist, and 3 if the output cannot be written. Both ends of a time range are inclusive, and a time of day means its
+last occurrence in the logs. On a terminal, each source has its own colour unless NO_COLOR is set."""
 
 _MISSED_EPOCH: Final = (
     "some lines were placed by their ordinary time before the epoch of the timestamps was known, and may be printed too early. "

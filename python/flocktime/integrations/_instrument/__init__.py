@@ -39,6 +39,9 @@ def instrument(clock: Clock | None = None, *, prefix: bool = False, hosts: Itera
     With ``FLOCKTIME_PEERS`` and ``FLOCKTIME_KEY``, the hosts also synchronise their clocks. The first call on a host then waits
     for that, by default for up to 10 seconds. ``docs/operations/deployment.md`` lists all variables.
 
+    The ``flocktime`` logger names the clock in one ``INFO`` line, and warns about a library that cannot be patched. If the
+    first call runs while a test has mocked a library, the end of that mock removes the patch. The next call restores it.
+
     Args:
         clock: The clock to use, which replaces the clock of an earlier call. By default, the first call creates a clock from the
             environment variables.
@@ -53,7 +56,8 @@ def instrument(clock: Clock | None = None, *, prefix: bool = False, hosts: Itera
         TypeError: ``clock`` is not a ``Clock``, or ``hosts`` is not a list of strings.
         ValueError: An entry of ``hosts`` or an environment variable is invalid.
         PageError: The file in ``FLOCKTIME_PAGE`` cannot be opened.
-        CompiledBackendRequired: The variables ask for a flock or a host page, which the pure-Python backend lacks.
+        CompiledBackendRequired: ``FLOCKTIME_PAGE`` is set on the pure-Python backend. With only ``FLOCKTIME_PEERS``, that backend
+            logs a warning and follows the OS clock.
 
     >>> import flocktime
     >>> clock = flocktime.instrument(hosts=["*.example.org"])

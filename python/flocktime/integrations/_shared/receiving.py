@@ -69,7 +69,7 @@ class Received:
         """The one-way latency of the message, from ``inject`` to ``extract``, in microseconds.
 
         It is ``None`` if the message had no flock header, if the sender's clock offset has not been measured yet, or if a
-        thousand further messages have arrived since.
+        thousand further messages have arrived since. It is also ``None`` in a copy of this object, and after the flock is closed.
         """
         return self._transit()[0]
 

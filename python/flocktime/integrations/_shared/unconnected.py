@@ -1,4 +1,11 @@
-"""The warning of a process that serves requests which no integration sees. Its log lines only seem to be in causal order."""
+"""The warning of a process that serves requests which no integration sees. Its log lines only seem to be in causal order.
+
+flocktime notices the requests of gunicorn, uvicorn, Hypercorn, Daphne, Waitress, Cheroot, Sanic, gevent, Werkzeug and
+``http.server``. If ``http.server`` or ``wsgiref`` prints no access lines, only a request with a timestamp counts, so a metrics
+port causes no warning. Under uWSGI, flocktime needs two log lines with a completed request between them. Under Granian, it
+needs the access log. The warning does not appear if the process has an application of a connected framework, uses an explicit
+middleware, or calls ``extract``.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,8 @@
-"""ASGI middleware that merges the timestamp of each request and adds a timestamp to each response."""
+"""ASGI middleware that merges the timestamp of each request and adds a timestamp to each response.
+
+In FastAPI, you can use ``Timestamp`` as the type of a model field or a parameter, for example ``since: Timestamp`` or
+``flocktime: Annotated[Timestamp, Header()]``. FastAPI responds to a malformed value with status 422.
+"""
 
 from __future__ import annotations
 
@@ -41,7 +45,8 @@ class FlocktimeMiddleware:
     request. The response gets its timestamp when it starts, replacing any timestamp that the application added.
 
     While the clock cannot issue timestamps (``LeaseExpired``, ``NotReady``), the middleware responds with status 503 and
-    ``Retry-After``, without calling the application.
+    ``Retry-After``, without calling the application. A WebSocket handshake gets status 403 instead if the server cannot send
+    another status.
 
     The application receives a copy of the scope. Changes to the copy, such as the matched route, are copied back for outer
     middleware when the response starts and when the application returns.
@@ -52,7 +57,8 @@ class FlocktimeMiddleware:
     Args:
         app: the ASGI application.
         clock: the clock of this process, or its flock. If ``None``, the application's lifespan must yield
-            ``{"flock": flock}``, which lets the flock start and stop with the server.
+            ``{"flock": flock}``, which lets the flock start and stop with the server. If the flock also timestamps the
+            server's logs, create it at import time instead, because logging starts before the lifespan.
         on_receive: called as ``on_receive(received, scope)`` before the application. Its exceptions propagate to the server.
         private_only: whether to treat callers as ``flocktime.instrument`` does: ignore the header of a public caller, take no
             epoch from a request, and timestamp a response only if a private caller has sent a header.

@@ -149,6 +149,15 @@ class TimestampHandler(_Handler):
     If the clock cannot issue a timestamp, the record is written with ``None`` instead, and ``handleError`` reports the error
     once.
 
+    With Celery, set ``app.conf.worker_hijack_root_logger = False``, because a worker otherwise removes the root logger's
+    handlers. In ``dictConfig``, declare the handler like this::
+
+        {
+          "()": "flocktime.integrations.logging.TimestampHandler",
+          "clock": "ext://clocks.clock",
+          "handlers": ["cfg://handlers.file"]
+        }
+
     Args:
         clock: the clock of this process, or its flock.
         handlers: the handlers that write the records, subject to their own levels. In ``dictConfig``, you can use references such
@@ -218,6 +227,9 @@ class EventBufferHandler(_Handler):
     shutdown, call ``flush`` first.
 
     A forked child process can log too. To make that safe, a fork waits up to 5 s for ``handlers`` to finish the current record.
+
+    With ``overflow="block"``, a handler must not wait for another thread that logs. That thread may be waiting for room in the
+    buffer, which causes a deadlock.
 
     Args:
         buffer: the event buffer. Its clock issues the timestamps.
@@ -324,7 +336,17 @@ class EventBufferHandler(_Handler):
         return formatted(self, record)
 
     def prepare(self, record: logging.LogRecord) -> Any:
-        """Return the object to push into the buffer for a record. This is called once per record."""
+        """Return the object to push into the buffer for a record. This is called once per record.
+
+        You can override this method, which runs before the buffer issues the final timestamp. If the handler has a formatter,
+        ``record.flocktime`` holds a slightly earlier, provisional timestamp during that call. A record that already has a
+        timestamp, for example from ``stamp_logs``, keeps that timestamp.
+
+        The handler then substitutes the final timestamp in the formatted line. It also updates each attribute of the record
+        that is the timestamp itself, or a string that contains the timestamp's text or hexadecimal digits. Timestamps inside a
+        dictionary or list are not updated, nor are other values that you derive from the provisional timestamp. Nothing is
+        updated if ``prepare`` returns something other than a ``LogRecord``.
+        """
         return QueueHandler.prepare(self, record)  # type: ignore[arg-type]  # it needs only the methods of Handler
 
     def _draft(self, record: logging.LogRecord) -> Draft:

@@ -52,6 +52,8 @@ def stamp_logs(clock: Clock | Flock | None, *, prefix: bool = False) -> None:
 
     If the clock raises ``ClockError``, the field is ``None``, and the error is reported once on ``sys.stderr``.
 
+    ``record.flocktime`` is a ``Timestamp`` object, and ``vars(record)["flocktime"]`` is its text form.
+
     Args:
         clock: This process's clock, or its flock. A later call replaces the clock, and ``None`` turns stamping off.
         prefix: Whether to put the timestamp in front of each line that a stream or file handler writes, so that you need not
