@@ -120,7 +120,9 @@ class ClockMethods(Single):
         return self._interval(self._bounded_reading(), self.epoch)
 
     def after(self, ts: Timestamp) -> bool:
-        """Return whether ``ts`` is certainly in the past. The result is ``False`` if no error bound is known.
+        """Return whether ``ts`` is certainly in the past, which means that its whole microsecond is over.
+
+        The result is ``False`` if ``ts`` is inside ``interval()``, or if no error bound is known.
 
         Raises:
             EpochError: ``ts`` is from a different epoch than the clock.
@@ -128,7 +130,9 @@ class ClockMethods(Single):
         return _left_ns(self._reading_for(ts), ts) == 0
 
     def before(self, ts: Timestamp) -> bool:
-        """Return whether ``ts`` is certainly in the future. The result is ``False`` if no error bound is known.
+        """Return whether ``ts`` is certainly in the future, which means that its microsecond has not begun.
+
+        The result is ``False`` if ``ts`` is inside ``interval()``, or if no error bound is known.
 
         Raises:
             EpochError: ``ts`` is from a different epoch than the clock.
@@ -139,7 +143,8 @@ class ClockMethods(Single):
     def wait_until(self, ts: Timestamp, timeout: float | timedelta | None = None) -> Interval:
         """Block until ``ts`` is certainly in the past. This is the commit wait of Spanner and TrueTime.
 
-        The call never returns early. While it waits, other threads and greenlets run, and signals are handled.
+        The call never returns early. While it waits, other threads and greenlets run, and signals are handled. A long wait
+        reads the clock once per second, because the error bound may have shrunk. A ``ManualSource`` is read every millisecond.
 
         Args:
             ts: A timestamp from the clock's current epoch.

@@ -36,6 +36,9 @@ class TimestampType(TypeDecorator[Timestamp]):
 
     Each value takes 16 bytes: ``BYTEA`` in PostgreSQL, ``BINARY(16)`` in MySQL and MariaDB, and ``BLOB`` in SQLite.
 
+    Queries that you compile with ``literal_binds`` include the timestamp values. If SQLAlchemy cannot infer a parameter's type
+    from a column, write ``literal(ts, TimestampType)``.
+
     If you pass a value that is not a ``Timestamp``, the query raises ``StatementError`` with a ``TypeError`` as its ``orig``.
     Reading a stored value that is not 16 bytes long raises ``InvalidTimestamp``.
     """
@@ -82,7 +85,8 @@ class NowAfter(sa.ColumnElement[Timestamp]):
 
     The database compares the clock's timestamp with the stored value inside the statement, so this also works for bulk updates
     and concurrent writers. The clock does not merge the stored value. As with any ``onupdate``, a value that the statement
-    sets explicitly takes precedence. ``Session.merge``, however, never moves the column back.
+    sets explicitly takes precedence. ``Session.merge``, however, never moves the column back: it stores the object's value
+    only if that value is greater than the row's value. If no attribute has changed, SQLAlchemy sends no UPDATE.
 
     Args:
         clock: This process's clock, or its flock.
@@ -164,7 +168,7 @@ def fill_timestamps(
     """Backfill the NULL cells of a timestamp column from a datetime column, for example in an Alembic migration.
 
     The rows keep their order. Rows with equal times get distinct timestamps in primary key order. A row without a time gets
-    a timestamp in 1970. Other columns are not changed. This function does not commit.
+    a timestamp in 1970. All new timestamps are in epoch 0. Other columns are not changed. This function does not commit.
 
     Args:
         connection: The database connection. In Alembic, pass ``op.get_bind()``.

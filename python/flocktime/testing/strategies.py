@@ -44,6 +44,11 @@ def timestamps(
 ) -> st.SearchStrategy[Timestamp]:
     """Generate timestamps from ``min_value`` to ``max_value``, inclusive.
 
+    Clocks reject timestamps in the last 24 hours of the format's range, in 2112. If you pass the timestamps to a clock, use
+    ``max_value=Timestamp(LAST_USABLE_US)``, which also keeps them in epoch 0. The drift limit still applies, unless the clock has
+    ``max_drift=None``. Node ids are often small, so a clock with ``node=1``, such as ``manual_clock``, may also raise
+    ``NodeCollision``.
+
     Args:
         min_value: The smallest timestamp to generate.
         max_value: The largest timestamp to generate. A clock accepts at most ``Timestamp(LAST_USABLE_US, 4095, node=...)``.

@@ -47,7 +47,9 @@ class TimestampField(BinaryField):
     pass ``editable=True``.
 
     Queries, forms and fixtures accept a ``Timestamp``, or the result of its ``to_str``, ``to_hex`` or ``to_bytes``. Any other
-    value raises ``ValidationError``. Django REST framework and django-filter treat the field as a string.
+    value raises ``ValidationError``. Expressions such as ``at__range=(ts, F("refunded"))`` and custom lookups work too.
+
+    Django REST framework, drf-spectacular and django-filter treat the field as a string.
 
     Args:
         auto_now: A clock or a flock. Every ``save()`` then sets the field to a timestamp that is greater than the stored
@@ -227,7 +229,8 @@ def fill_timestamps(model: str, field: str, *, source: str) -> Callable[[Any, An
     """Return a function for ``migrations.RunPython`` that backfills the NULL cells of a ``TimestampField`` from a datetime.
 
     The rows keep their order. Rows with equal times get distinct timestamps in primary key order. A row without a time gets
-    a timestamp in 1970. Other fields are not changed.
+    a timestamp in 1970. All new timestamps are in epoch 0. A naive datetime is taken to be in Django's current time zone.
+    Other fields are not changed.
 
     Args:
         model: The model's label, such as ``"shop.Payment"``.

@@ -221,7 +221,8 @@ def apply(model: type[ReplicatedModel], batch: Batch, source: str | None = None,
         model: The replicated model.
         batch: A batch from ``changes``.
         source: Your name for the sending database. The batch's cursor is stored under this name in the same transaction.
-            With ``None``, no cursor is stored.
+            With ``None``, no cursor is stored, and a row may lack a column that is nullable or has a constant default, such as
+            a queued row from before a migration. An existing row then keeps its value.
         using: The alias of the receiving database. By default, the router's database for writes.
 
     Raises:

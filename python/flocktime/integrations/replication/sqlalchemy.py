@@ -140,7 +140,8 @@ def apply(session: Session, model: type[Replicated], batch: Batch, source: str |
         model: The replicated model.
         batch: A batch from ``changes``.
         source: Your name for the sending database. The batch's cursor is stored under this name in the same transaction.
-            With ``None``, no cursor is stored.
+            With ``None``, no cursor is stored, and a row may lack a column that is nullable or has a constant default, such as
+            a queued row from before a migration. An existing row then keeps its value.
 
     Raises:
         ReplicationError: The batch is malformed or has different columns, or the table cannot receive rows. Nothing was changed.

@@ -2,6 +2,9 @@
 //!
 //! Only timestamps that the library issues on the side keep the window open, by recording the state that they lead to. Any other
 //! call changes the state without a record. That closes the window at no cost for [`Clock::now`], also from another process.
+//!
+//! Timestamps on the side are those of log lines, spans, outgoing headers and packets, columns that an ORM integration fills in,
+//! and messages whose own timestamp is missing or rejected. The timestamps of an event buffer are not among them.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
