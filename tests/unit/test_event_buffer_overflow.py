@@ -27,7 +27,7 @@ def test_reject_returns_the_event() -> None:
     buffer, _ = manual_buffer(2)
     buffer.push_many("ab")
     thing = Thing()
-    with pytest.raises(BufferFull, match=r"^the buffer is full: it holds 2 events$") as refusal:
+    with pytest.raises(BufferFull, match=r"^the buffer is full: it holds 2 events\. .*raise the capacity") as refusal:
         buffer.push(thing)
     assert refusal.value.event is thing
     assert (refusal.value.events, refusal.value.pushed, refusal.value.capacity) == ([thing], 0, 2)
