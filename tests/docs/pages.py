@@ -24,6 +24,7 @@ DOCUMENTS = [
     *sorted(ROOT.glob("*.md")),
     *sorted(ROOT.glob("docs/**/*.md")),
     ROOT / "examples/integrations/README.md",
+    ROOT / "examples/kafka/README.md",
     ROOT / "examples/order/README.md",
 ]
 

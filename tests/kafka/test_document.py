@@ -105,7 +105,7 @@ def test_the_program_with_a_database(
 def test_the_first_example(broker: Broker, tmp_path: Path, processes: list[subprocess.Popen[bytes]]) -> None:
     """With default topic settings, the counts appear as early results, and later messages make them final."""
     changes = [("localhost:9092", broker.address), ('"readings"', '"readings-counts"')]
-    send = [sys.executable, "-P", "-c", source("guide/kafka.md", "producer.produce", *changes)]
+    send = [sys.executable, "-P", "-c", source("../examples/kafka/README.md", "producer.produce", *changes)]
     count = [sys.executable, "-P", "-c", source("guide/kafka.md", '"group.id": "counts"', *changes)]
     output = tmp_path / "output"
 

@@ -33,6 +33,8 @@ from tests.kafka.test_kafka import HOUR, Start, a_log, now, settings, truth  # n
 
 pytestmark = pytest.mark.processes
 
+RECIPES = "../examples/kafka/README.md"
+
 DAY = 24 * HOUR
 
 
@@ -219,7 +221,7 @@ def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings) -> 
     broker.create(settings.topic)
     broker.send(settings.topic, a_log(22, now() // 10_000 * 10_000 - HOUR, every=600))
     names = {"results": results, "minutes": settings.query(), "kafka": settings.config}
-    exec(source("guide/kafka.md", "asyncio.to_thread(loop)", ('"readings"', repr(settings.topic))), names)
+    exec(source(RECIPES, "asyncio.to_thread(loop)", ('"readings"', repr(settings.topic))), names)
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
@@ -275,7 +277,7 @@ def documented(text: str, **names: Any) -> dict[str, Any]:
     names |= {"json": json, "results": lambda *_, **__: None, "minutes": None, "kafka": None}
     in_memory = 'SchemaRegistryClient.new_client({"url": "mock://registry"})'
     exec(
-        source("guide/kafka.md", text).replace('SchemaRegistryClient({"url": "http://localhost:8081"})', in_memory),
+        source(RECIPES, text).replace('SchemaRegistryClient({"url": "http://localhost:8081"})', in_memory),
         names,
     )
     return names

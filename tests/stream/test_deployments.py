@@ -229,9 +229,11 @@ def test_other_fields_of_a_key_are_refused(fields: Any, monkeypatch: pytest.Monk
 
 
 def serve_buffer(*arguments: Any) -> None:
-    """Call the guide's recipe."""
+    """Call the manual's recipe."""
     scope: dict[str, Any] = {}
-    exec(re.findall(r"import pickle\n.*?(?=```)", (ROOT / "docs/guide/streams.md").read_text(), re.DOTALL)[0], scope)
+    exec(
+        re.findall(r"import pickle\n.*?(?=```)", (ROOT / "docs/reference/streams.md").read_text(), re.DOTALL)[0], scope
+    )
     scope["serve_buffer"](*arguments)
 
 
@@ -250,7 +252,7 @@ def test_the_buffer_recipe_writes_only_panes() -> None:
 
 
 def test_the_buffer_recipe_never_lowers_a_result() -> None:
-    """After a crash directly behind a write, the guide's loop repeats the value and continues from it."""
+    """After a crash directly behind a write, the manual's loop repeats the value and continues from it."""
     query = fs.Stream().window(fs.Session(86_400), early=fs.Count(2)).agg(n=fs.count())
     stored, written = [None], []
 

@@ -94,7 +94,8 @@ class CausalBuffer:
     but any thread may use ``progress``.
 
     Args:
-        logs: The logs that you push to this buffer. Dependencies on other logs are ignored. ``None`` means all logs.
+        logs: The logs that you push to this buffer. Dependencies on other logs are ignored, and ``push`` raises
+            ``ValueError`` for their messages. ``None`` means all logs.
         applied: The positions that were applied before a restart.
         max_wait: How long a message waits for a dependency whose log is idle, in seconds or as a ``timedelta``. In a backlog,
             the message waits up to 120 times as long, provided that the log advances fast enough to reach the dependency by
@@ -235,6 +236,14 @@ class CausalBuffer:
 
         Args:
             now: The current time, as for ``push``.
+
+        >>> buffer = CausalBuffer(max_wait=0)
+        >>> _ = buffer.push("answer", "b", 1, after=VersionVector({"a": 7}))
+        >>> buffer.pop().missing
+        VersionVector({'a': 7})
+        >>> _ = buffer.push("question", "a", 7)
+        >>> buffer.pop().late
+        True
         """
         if self._progress.news:
             self._catch_up()

@@ -60,8 +60,9 @@ class Progress:
             ten such logs. ``None`` means all logs.
         read: A function that returns the current position of a log, or 0 if nothing is applied yet. Examples are
             ``pg_last_wal_replay_lsn()`` as a number, or a consumer group's committed offset. It is polled while a caller
-            waits, and receives the log's name without a lane. For ``wait_until``, it should have its own timeout. For
-            ``wait_until_async``, it must be a coroutine function. Without ``read``, only ``advance`` updates positions.
+            waits, and receives the log's name without a lane. For ``wait_until``, it must be thread-safe and should have
+            its own timeout. For ``wait_until_async``, it must be a coroutine function. If it raises an exception, the callers
+            keep waiting. Without ``read``, only ``advance`` updates positions.
 
     >>> progress = Progress()
     >>> progress.advance("orders/3", 1042)

@@ -28,6 +28,8 @@ class Count:
 class Every:
     """A trigger that emits a pane for each changed window whenever the log clock (watermark) reaches a multiple of ``seconds``.
 
+    A batch has no log clock, so the trigger has no effect there.
+
     >>> Every(60)
     Every(seconds=60)
     """
