@@ -146,3 +146,34 @@ def test_a_fold_that_modifies_nothing_keeps_its_objects(window: Any, extra: Any)
     records = [record | {"extra": extra} for record in log(200)]
     panes = STREAM.window(window, lateness=20).agg(it=fold).run(records)
     assert {pane.value["it"] for pane in panes} <= set(map(id, records))
+
+
+class Errors:
+    """A fold that works in place, although its merge returns a new list."""
+
+    create, result = list, sorted
+
+    def add(self, state: Any, record: Any) -> Any:
+        state += record["errors"]
+        return state
+
+    def merge(self, earlier: Any, later: Any) -> Any:
+        earlier += later
+        return sorted(earlier)
+
+
+def test_a_quiet_start_hides_no_merge_in_place() -> None:
+    """The first error comes after a hundred merges that had nothing to modify."""
+    query = STREAM.window(fs.Sliding(3, every=1), early=fs.Count(1)).agg(it=Errors())
+    panes = query.run({"at": at, "received": at, "errors": [7] if at == 100 else []} for at in range(110))
+    assert {tuple(pane.value["it"]) for pane in panes} == {(), (7,)}
+
+
+def test_an_added_fold_gets_no_bad_record() -> None:
+    """After a restore too, the built-in folds judge a record first."""
+    windowed = STREAM.window(fs.Tumbling(60))
+    run = windowed.agg(n=fs.sum("n")).start()
+    run.feed([{"at": 1, "received": 1, "n": 1}])
+    run = windowed.agg(it=Errors(), n=fs.sum("n")).start(state=run.save())
+    run.feed({"at": 61, "received": 61, "n": n, "errors": [str(n)]} for n in (2, "bad"))
+    assert run.finish()[-1].value == {"it": ["2"], "n": 2}

@@ -28,6 +28,10 @@ class _Added(ColumnFold):
     def __post_init__(self) -> None:
         """The inner fold reads the column."""
 
+    @property
+    def _is_built_in(self) -> bool:
+        return isinstance(self.inner._folds[0], ColumnFold)
+
     def create(self) -> Any:
         return self.inner.create()
 

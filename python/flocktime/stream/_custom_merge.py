@@ -1,16 +1,15 @@
 """Protects stored states from a custom ``merge`` that modifies its arguments.
 
-Copying the arguments of every fold would harm the folds that modify nothing: a copy takes time, and replaces the user's own
-objects in the results. So a merge is tried on copies first, and gets the stored states only if it has left the copies unchanged.
+The objects that ``create`` builds anew belong to the fold, so each merge gets shallow copies of them. Anything deeper may be the
+user's records. Copying those would make a fold that modifies nothing many times slower, and replace the objects in its results.
+So a fold gets deep copies only once it has modified an argument in a trial.
 """
 
 from __future__ import annotations
 
+import copy
 import io
 import pickle
-from collections.abc import Iterator
-from datetime import date, timedelta
-from decimal import Decimal
 from types import FunctionType, ModuleType, NoneType
 from typing import TYPE_CHECKING, Any, Final
 
@@ -19,10 +18,11 @@ from flocktime._common.interrupts import raise_interrupt
 if TYPE_CHECKING:
     from flocktime.stream.folds import Fold
 
-_SCALARS: Final[frozenset[type]] = frozenset((int, float, str, bytes, bool, NoneType))
-_IMMUTABLE: Final[tuple[type, ...]] = (*_SCALARS, frozenset, Decimal, date, timedelta)
-#: A fold needs no more trials once it has built this many new states, and has never modified an argument.
+_SCALARS: Final = frozenset((int, float, str, bytes, bool, NoneType))
+#: A fold needs no more trials after this many merges that have modified no argument.
 _TRIALS: Final = 32
+#: Shallow copies reach this many levels into a state, which may refer to itself.
+_LEVELS: Final = 4
 
 
 class CustomMerge:
@@ -30,63 +30,64 @@ class CustomMerge:
 
     def __init__(self, fold: Fold) -> None:
         self._fold = fold
+        self._empties: tuple[Any, ...] = ()
         self._modifies = False
-        self._new_states = 0
+        self._trials_left = _TRIALS
 
     def __call__(self, earlier: Any, later: Any) -> Any:
         merge = self._fold.merge
-        if self._new_states >= _TRIALS or not any(_mutable_parts((earlier, later))):
+        if type(earlier) in _SCALARS and type(later) in _SCALARS:
             return merge(earlier, later)
+        empty, twin = self._empties = self._empties or (self._fold.create(), self._fold.create())
+        if self._trials_left and not self._modifies:
+            self._try_on_copies(earlier, later)
+        if self._modifies:
+            return merge(_copy(earlier), _copy(later))
+        return merge(_with_own_parts(earlier, empty, twin), _with_own_parts(later, empty, twin))
+
+    def _try_on_copies(self, earlier: Any, later: Any) -> None:
+        """Find out whether this merge modifies an argument. A merge with an empty state would prove nothing."""
+        empty, twin = self._empties
         try:
+            blank = _Snapshot(empty)
+            if blank.matches(later) or blank.matches(earlier):
+                return
             copies = _copy(earlier), _copy(later)
-            before = None if self._modifies else _Snapshot(copies)
-        except Exception as error:  # A state contains a lock, for example.
+            before = _Snapshot(copies)
+            merged = self._fold.merge(*copies)
+            self._modifies = not before.matches(copies)
+            if empty is not twin and merged is copies[0]:
+                return  # It may be an update in place that had nothing to add.
+        except (
+            Exception
+        ) as error:  # A state contains a lock, for example. An error of the fold recurs in the real merge.
             raise_interrupt(error)
-            return merge(self._rebuilt(earlier), later)
-        if before is None:
-            return merge(*copies)
-        try:
-            merged = merge(*copies)
-        except Exception as error:
-            raise_interrupt(error)
-            if not before.matches(copies):
-                raise
-            return merge(earlier, later)  # It may depend on the identity of an object. Otherwise it raises again.
-        if not before.matches(copies):
-            self._modifies = True
-            return merged
-        # A result that reuses a part proves nothing: an update in place may have had nothing to add.
-        if set(_mutable_parts(merged)).isdisjoint(_mutable_parts(copies)):
-            self._new_states += 1
-        return merge(earlier, later)
+        self._trials_left -= 1
 
-    def _rebuilt(self, state: Any) -> Any:
-        """An equivalent of a state that cannot be copied, if the fold merges it into an empty state in place; else the state."""
-        fold = self._fold
-        try:
-            empty = fold.create()
-            rebuilt = fold.merge(empty, state)
-            is_in_place = not set(_mutable_parts(empty)).isdisjoint(_mutable_parts(rebuilt))
-            if is_in_place and fold.result(rebuilt) == fold.result(state):
-                return rebuilt
-        except Exception as error:  # A fold need not be able to merge an empty state.
-            raise_interrupt(error)
+
+def _with_own_parts(state: Any, empty: Any, twin: Any, levels: int = _LEVELS) -> Any:
+    """A state with shallow copies of the parts that two empty states have, and do not share."""
+    kind = type(state)
+    if empty is twin or kind is not type(empty) or kind in _SCALARS or not levels or hasattr(kind, "__del__"):
         return state
+    if isinstance(state, tuple | list) and len(state) == len(empty) == len(twin) > 0:
+        items = [_with_own_parts(*each, levels=levels - 1) for each in zip(state, empty, twin, strict=True)]
+        if kind in (tuple, list) or hasattr(kind, "_make"):
+            return getattr(kind, "_make", kind)(items)
+    try:
+        copied = copy.copy(state)
+    except Exception as error:  # It is a lock, for example.
+        raise_interrupt(error)
+        return state
+    fields, of_twin = _fields(copied), _fields(twin)
+    for name, part in _fields(empty).items():
+        if name in fields and name in of_twin:
+            fields[name] = _with_own_parts(fields[name], part, of_twin[name], levels - 1)
+    return copied
 
 
-def _mutable_parts(state: Any) -> Iterator[int]:
-    """The ids of the mutable objects among a state and its fields. The items of lists and sets are data, and not fields."""
-    seen, parts = set(), [state]
-    while parts:
-        part = parts.pop()
-        if isinstance(part, _IMMUTABLE) or _is_constant(part) or id(part) in seen:
-            continue
-        seen.add(id(part))
-        if isinstance(part, tuple):
-            parts += part
-        else:
-            yield id(part)
-            parts += (part if isinstance(part, dict) else getattr(part, "__dict__", {})).values()
+def _fields(value: Any) -> dict[Any, Any]:
+    return value if isinstance(value, dict) else getattr(value, "__dict__", {})
 
 
 def _is_constant(value: Any) -> bool:

@@ -255,7 +255,7 @@ def quantile(column: Column, q: float) -> ColumnFold:
 
 
 def distinct(column: Column) -> ColumnFold:
-    """Count the different values of a column exactly, like ``COUNT(DISTINCT column)``. The result is 0 if all are missing.
+    """Count the different values of a column exactly. The result is 0 if all are missing.
 
     Missing values are skipped, including empty strings and markers such as ``"NA"``. A string in plain decimal notation is a
     number, so ``"7"``, ``"7.0"`` and 7 are one value. Other strings, such as ``"007"``, are compared as text. To compare every
