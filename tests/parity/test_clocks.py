@@ -133,7 +133,7 @@ class BothClocks(RuleBasedStateMachine):
 
     @rule()
     def now_on_the_side(self) -> None:
-        self.pair.both(lambda clock, _: clock._now_on_the_side())
+        self.pair.both(lambda clock, _: clock._now_automatic())
 
     @rule(n=st.sampled_from([-1, 0, 1, 3, 4097, 65_537]))
     def now_many(self, n: int) -> None:

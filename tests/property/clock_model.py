@@ -51,7 +51,7 @@ class ModelClock:
     def now(self) -> Timestamp:
         return self.issue(self.state, self.reading())
 
-    def _now_on_the_side(self) -> Timestamp:
+    def _now_automatic(self) -> Timestamp:
         only_on_the_side = self.issued_only_on_the_side or not self.is_guarded()
         issued = self.now()
         self.issued_only_on_the_side = only_on_the_side

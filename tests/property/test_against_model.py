@@ -79,7 +79,7 @@ class ClockAgainstModel(RuleBasedStateMachine):
 
     @rule()
     def now_on_the_side(self) -> None:
-        self.both(lambda clock: clock._now_on_the_side())
+        self.both(lambda clock: clock._now_automatic())
 
     @rule(n=st.sampled_from([0, 1, 2, 3, 4097]))
     def now_many(self, n: int) -> None:

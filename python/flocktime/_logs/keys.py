@@ -247,10 +247,8 @@ class LogKeys:
                 continue
             is_untimed = name and not source.timed and not source.stamps.latest
             if is_untimed and (source.key == NO_KEY or not _is_part_at(source, lines, index)):
-                source.key, source.is_formatted = (
-                    _after(max(source.key, previous)),
-                    False,
-                )  # it keeps its place in the file
+                # The line keeps its place in the file.
+                source.key, source.is_formatted = _after(max(source.key, previous)), False
             if is_untimed and _CRASH.match(lines.texts[index]):
                 source.is_formatted = True
             previous = keys[index] = source.key

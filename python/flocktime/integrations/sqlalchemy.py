@@ -116,7 +116,7 @@ class NowAfter(sa.ColumnElement[Timestamp]):
             sa.event.listen(Mapper, "mapper_configured", _guard_merges)
 
     def _now(self) -> Timestamp:
-        return self._clock._now_on_the_side()
+        return self._clock._now_automatic()
 
     def _above(self, column: Any, compiler: Any, options: dict[str, Any]) -> str:
         """The SQL for a timestamp above the stored value of a column."""

@@ -72,7 +72,7 @@ def _wait_for_lease(clock: Clock) -> None:
     deadline_s = monotonic() + _FIRST_LEASE_S
     while monotonic() < deadline_s:
         with suppress(ClockError):
-            clock._now_on_the_side()
+            clock._now_automatic()
             return
         time.sleep(_POLL_S)
 

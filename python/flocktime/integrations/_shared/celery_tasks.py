@@ -93,7 +93,7 @@ def _on_publish(headers: dict[str, Any], **_: Any) -> None:
 def _on_received(request: Any, **_: Any) -> None:
     """Order the task after the line "Task received". In a prefork pool, it runs with another copy of the clock."""
     with suppress(ClockError):  # the start of the task reports it
-        request.request_dict[_RECEIVED] = max(clock._now_on_the_side() for clock in _clocks()).to_hex()
+        request.request_dict[_RECEIVED] = max(clock._now_automatic() for clock in _clocks()).to_hex()
 
 
 def _on_start(task: Any, **_: Any) -> None:

@@ -101,7 +101,7 @@ def receive(clock: Clock, flock: Flock | None, headers: Any, sender: str | None,
         try:
             timestamp = clock.update(sent)
         except TimestampRefused as error:
-            received = Received(clock._now_on_the_side(), sent, "refused", error.with_traceback(None))
+            received = Received(clock._now_automatic(), sent, "refused", error.with_traceback(None))
         else:
             outcome = "adopted" if timestamp > sent else "refused"
             received = new_frozen(Received, (timestamp, sent, outcome, None, None, None))
@@ -138,7 +138,7 @@ def receive_plain(
         outcome = "refused"
     else:
         outcome = "malformed"
-    return new_frozen(Received, (clock._now_on_the_side(), None, outcome, error, None, None))
+    return new_frozen(Received, (clock._now_automatic(), None, outcome, error, None, None))
 
 
 def _receive_signed(
@@ -168,7 +168,7 @@ def _merge(
     """Merge a timestamp. Returns the timestamp of the receipt, the outcome, and the error of a refusal."""
     if remote.epoch and not trusted and _is_forbidden_epoch(clock, remote, takes_epochs=takes_epochs):
         refusal = epoch_error("jump" if takes_epochs else "untrusted", clock.epoch, remote.epoch, remote)
-        return clock._now_on_the_side(), "refused", refusal
+        return clock._now_automatic(), "refused", refusal
     try:
         timestamp = clock.update(remote, trusted=True) if trusted else clock.update(remote)  # a keyword costs time
     except TimestampRefused as error:
@@ -176,7 +176,7 @@ def _merge(
             with suppress(ClockError):  # the next message tries again
                 clock._catch_up(remote)
         # The traceback would keep the request in memory.
-        return clock._now_on_the_side(), "refused", error.with_traceback(None)
+        return clock._now_automatic(), "refused", error.with_traceback(None)
     # The drift policies "ignore" and "clamp" may return a smaller timestamp.
     return timestamp, "adopted" if timestamp > remote else "refused", None
 

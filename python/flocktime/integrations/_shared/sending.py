@@ -20,7 +20,7 @@ def issue(clock: Clock, flock: Flock | None, to: str | None, reply_to: Received 
     The arguments are those of ``inject``. Call ``count_sent`` when the message has its headers.
     """
     try:
-        timestamp = clock._now_on_the_side()
+        timestamp = clock._now_automatic()
     except LeaseExpired:
         # The answer to a message that was handled must go out, and the latest timestamp is after all that led to it.
         if reply_to is None or clock.last is None:

@@ -82,7 +82,7 @@ class TimestampField(BinaryField):
         if not self._sets_itself():
             return super().pre_save(model_instance, add)
         clock = self._clock_for(model_instance)
-        timestamp = clock._now_on_the_side() if add else _OUTDATED
+        timestamp = clock._now_automatic() if add else _OUTDATED
         setattr(model_instance, self.attname, timestamp)
         return timestamp if add else NowAfter(clock, self.name)
 
@@ -191,7 +191,7 @@ class NowAfter(Expression):
         return sql, self._parameters()
 
     def _parameters(self) -> tuple[bytes, ...]:
-        now = self._clock._now_on_the_side().to_bytes()
+        now = self._clock._now_automatic().to_bytes()
         return now, _columns.random_node(), now
 
 

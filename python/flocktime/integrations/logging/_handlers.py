@@ -189,7 +189,7 @@ class TimestampHandler(_Handler):
             if next(self._stamped) % _CHECK_EVERY == 0:
                 _warn_if_late(self, record)
             try:
-                stamp(record, self._clock._now_on_the_side())
+                stamp(record, self._clock._now_automatic())
             except Exception:
                 stamp(record, None)
                 self.handleError(record)
@@ -453,7 +453,7 @@ class _Writer:
 def _now(handler: logging.Handler, clock: Clock, record: logging.LogRecord) -> Timestamp | None:
     """A timestamp for a record. If the clock fails, its error is reported, and the record has none."""
     try:
-        return clock._now_on_the_side()
+        return clock._now_automatic()
     except Exception:
         handler.handleError(record)
         return None
@@ -477,9 +477,8 @@ def _is_flushing_earlier_records() -> bool:
     Only the stack shows this: the thread is the same, and a delay of a millisecond is enough to break the order.
     """
     frame: FrameType | None = sys._getframe(1)
-    while (
-        frame is not None and frame.f_code.co_name != "callHandlers"
-    ):  # Frames beyond the logger concern other records.
+    # Frames beyond the logger concern other records.
+    while frame is not None and frame.f_code.co_name != "callHandlers":
         caller = frame.f_back
         if frame.f_code.co_name == "flush" and isinstance(memory := frame.f_locals.get("self"), MemoryHandler):
             is_in_logging_call = caller is not None and caller.f_code.co_name == "emit"

@@ -218,7 +218,7 @@ def _shows_a_request(record: logging.LogRecord) -> bool:
 def _now(clock: Clock) -> Timestamp | None:
     """A timestamp for a log line. A failing clock must not stop the program that logs."""
     try:
-        return clock._now_on_the_side()
+        return clock._now_automatic()
     except ClockError as error:
         report_clock_error(error)
         return None

@@ -8,6 +8,21 @@ pub(super) struct Gate {
     pub(super) width: f64,
 }
 
+/// The limits that [`gate`] describes, in the unit of its values. The default limits nothing.
+#[derive(Clone, Copy)]
+pub(super) struct GateLimits {
+    pub(super) narrowest: f64,
+    pub(super) widest: f64,
+    pub(super) reach: f64,
+    pub(super) tie: f64,
+}
+
+impl Default for GateLimits {
+    fn default() -> Self {
+        Self { narrowest: 0.0, widest: f64::INFINITY, reach: f64::INFINITY, tie: f64::INFINITY }
+    }
+}
+
 /// The gate reaches at least to the value at this share of all distances from the centre…
 const MOST: f64 = 0.6;
 /// … with this factor to spare.
@@ -19,7 +34,8 @@ const MOST_MARGIN: f64 = 1.2;
 /// The gate also holds three of five values if they lie within `reach`. Otherwise, where two halves of a flock meet again, each
 /// would exclude the other. Fewer than two wrong values of five cannot widen it in this way, and more cannot widen it beyond
 /// `reach`. If the middle two values are farther apart than `tie`, the larger one is the centre.
-pub(super) fn gate(values: &[f64], narrowest: f64, widest: f64, reach: f64, tie: f64) -> Gate {
+pub(super) fn gate(values: &[f64], limits: GateLimits) -> Gate {
+    let GateLimits { narrowest, widest, reach, tie } = limits;
     let (lower, upper) = middle_two(&sorted(values.to_vec()));
     let centre = if lower.abs() <= upper.abs() && upper - lower <= tie { lower } else { upper };
     let distances = sorted(values.iter().map(|value| (value - centre).abs()).collect());

@@ -1,7 +1,7 @@
 //! The slew `u` with which all members move to the reference together.
 
 use super::Tuning;
-use super::robust::gate;
+use super::robust::{GateLimits, gate};
 
 /// How far a member's slew may differ from the slew of its neighbours, nanoseconds a round. What a member changes alone becomes
 /// skew: this amount divided by [`Tuning::gain`], about 7 µs.
@@ -23,7 +23,8 @@ const HARD_BRAKE: f64 = 12.0;
 pub fn shared_slew(distance_ns: f64, neighbours: &[f64], own: f64, beside_older: bool, tuning: &Tuning) -> f64 {
     let mut slews = neighbours.to_vec();
     slews.push(own);
-    let common = gate(&slews, 1e-6, 2.0 * tuning.utc_max, f64::INFINITY, f64::INFINITY).mean(&slews);
+    let limits = GateLimits { narrowest: 1e-6, widest: 2.0 * tuning.utc_max, ..GateLimits::default() };
+    let common = gate(&slews, limits).mean(&slews);
     let limit = if beside_older { MAX_BESIDE_OLDER.min(tuning.utc_max) } else { tuning.utc_max };
     let wanted = wanted_slew(distance_ns, tuning).clamp(-limit, limit);
     let push = acceleration(PUSH_NS, tuning) * if common.abs() > 2.0 * limit { HARD_BRAKE } else { 1.0 };

@@ -101,7 +101,7 @@ def _constraints(model: Any) -> list[set[str]]:
 
 def raised_versions(model: Any, attnames: Iterable[str]) -> dict[str, Any]:
     """What an UPDATE of these fields must also assign, by the name of the field."""
-    now = clock_of(model)._now_on_the_side().to_bytes()
+    now = clock_of(model)._now_automatic().to_bytes()
     version, cells = _Raised((now, random_node(), now)), model._sync_cells
     written = written_together(attnames, _constraints(model)) if cells else ()
     names = [cell.name for attname, cell in cells.items() if attname in written]

@@ -45,7 +45,7 @@ class NextVersion(NowAfter):
         return clock_of(self._model)
 
     def _now(self) -> Timestamp:
-        return clock_of(self._model)._now_on_the_side()
+        return clock_of(self._model)._now_automatic()
 
 
 def next_version(table: Any) -> NextVersion:
