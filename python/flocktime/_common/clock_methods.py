@@ -169,6 +169,7 @@ class ClockMethods(Single):
         reading, left_ns = self._time_left(ts)
         if left_ns:
             longest_ns = POLL_NS if self._is_moved_by_hand() else LONGEST_NS
+            # Spinning for the last microseconds would be exact, but would occupy a core. A low timer slack comes close.
             slack_ns = self._set_timer_slack(1)
             try:
                 while left_ns:

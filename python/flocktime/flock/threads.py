@@ -117,7 +117,10 @@ class PeerLookup:
 
 
 class StateCallbacks:
-    """Calls each callback with the current state and then with every change, in order, from a thread of its own."""
+    """Calls each callback with the current state and then with every change, in order, from a thread of its own.
+
+    With a shared thread, a callback that never returns would block all the others, and a fork could leave a shared lock locked.
+    """
 
     def __init__(self, member: FlockMember) -> None:
         self._member = member
@@ -198,6 +201,7 @@ class ReadyWait:
             time.sleep(pause_s)
 
     async def wait_async(self) -> None:
+        """Poll, because a blocked thread cannot be cancelled, and a few such threads would exhaust the loop's thread pool."""
         import asyncio  # as in `run_in_own_thread`
 
         for pause_s in self._pauses():

@@ -1,7 +1,8 @@
 """What a ``CausalBuffer`` makes of a message whose log has already passed its position.
 
 Usually the message is a duplicate. But a broker that redelivers unacknowledged messages sends them after newer ones, and until
-then their positions look like a gap in the log.
+then their positions look like a gap in the log. The buffer remembers gaps instead of waiting for them, because the gaps of a
+compacted topic never fill.
 """
 
 from __future__ import annotations
@@ -53,6 +54,7 @@ def end_replay(origin: Log) -> None:
 
 def check_late(lane: str, position: int, origin: Log, lane_position: int) -> None:
     """Raise an error if a message that was never handled would follow a later message of its lane. Otherwise warn."""
+    # Such a delivery would set the lane's saved position back, so later messages would be handled twice after a restart.
     if position < lane_position:
         raise ValueError(
             f"position {position} of {short_repr(lane)} was never handled, but arrived after position {lane_position}, "

@@ -570,13 +570,15 @@ class CausalBuffer:
         self._counts["incomplete"] += 1
 
     def _was_missed(self, delivery: Delivery) -> bool:
+        # Only the exact position counts. Otherwise, one forged dependency on a huge position would mark all future messages of
+        # that log as late.
         return any((name, delivery.position) in self._missed for name in (delivery.log, delivery._origin.name))
 
 
 def _end(delivery: Delivery, known: dict[Delivery, Delivery]) -> Delivery:
     """The last one of the messages that wait for each other. If it waits for the first, they are a circle of false claims.
 
-    ``known`` has such ends, and messages before them, so that a chain is followed once.
+    ``known`` has such ends, and messages before them, so that a chain is followed once. A long chain is easy to forge.
     """
     passed = []
     while delivery._held is not None and delivery._held.blocker is not None:

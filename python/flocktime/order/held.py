@@ -36,6 +36,7 @@ class Held:
     def __init__(self, delivery: Delivery, size: int, unmet: Iterable[tuple[str, int]] = ()) -> None:
         self.delivery: Delivery | None = delivery
         self.unmet = [*unmet]
+        # A message waits for one dependency at a time, so that a message with 64 dependencies does not occupy 64 heaps.
         self.dependency: str | None = None
         self.size = size
         self.due = self.since = 0.0

@@ -9,6 +9,7 @@ from typing import Final
 __all__ = ["LONGEST_S", "PATIENCE_S", "SHORTEST_S", "Poll"]
 
 #: The shortest and the longest pause between two polls.
+#: A fixed pause would either add latency to short waits, or put load on the database during long waits.
 SHORTEST_S: Final = 0.001
 LONGEST_S: Final = 0.05
 #: Each pause is longer than the previous one by this factor. So a wait takes at most a quarter longer than necessary.

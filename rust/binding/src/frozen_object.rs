@@ -1,8 +1,8 @@
 //! Creates objects of frozen Python classes, `uuid.UUID` and `Received`, without running their `__init__`.
 //!
 //! Such an `__init__` calls `object.__setattr__` for each field, which takes longer than everything else in `to_uuid` and `extract`.
-//! `PyO3` has no safe function for `object.__new__` and `object.__setattr__`. For the cost of calling them as Python objects,
-//! see "Frozen objects are created without calling `__init__`" in DESIGN.md.
+//! `PyO3` has no safe function for `object.__new__` and `object.__setattr__`. If they are called as Python objects instead,
+//! creating a `Received` and calling `now().to_uuid()` both take 1.7 times as long.
 #![allow(unsafe_code, reason = "see above")]
 
 use pyo3::exceptions::PyTypeError;

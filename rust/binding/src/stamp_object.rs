@@ -1,7 +1,7 @@
 //! Allocates `Timestamp` objects as CPython allocates its own small objects: one allocation, no constructor call, one free.
 //!
 //! `PyO3` calls the type's constructor and a general destructor. That takes about 10 ns of a call of 70 ns, more than all rules
-//! of the clock together. DESIGN.md has the figures, under "Timestamps are allocated without PyO3".
+//! of the clock together.
 //!
 //! The layout is measured on a `Timestamp` that `PyO3` made. If it is unusual (another interpreter, a garbage-collected or
 //! debug layout), `PyO3` makes all objects.

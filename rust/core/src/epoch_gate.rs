@@ -10,6 +10,7 @@ const PAUSE_US: u64 = 60_000_000;
 /// For so long after its start, a clock that has issued timestamps only on the side may take several steps at once.
 pub(crate) const JOINING_NS: u64 = 60_000_000_000;
 /// The highest epoch that a clock joins in this way. It is the highest epoch that a UUID can hold.
+/// The limit is an epoch and not a distance, so that repeated restarts do not add up.
 pub(crate) const MAX_JOINED_EPOCH: u16 = 15;
 /// A clock catches up over as many epochs as it can step through in a day. It does not follow a peer that is further ahead,
 /// because one header to a new clock could then make all services use up their epochs.
@@ -26,6 +27,8 @@ const TIME_MASK: u64 = (1 << TIME_BITS) - 1;
 ///
 /// The step is recorded before the clock's state is raised. Any thread may then raise the state to the recorded epoch without
 /// another record.
+/// If a trusted timestamp raises the epoch in between, the recorded step is never taken, but the next untrusted step must still
+/// wait. That rare race is the cost of using no lock.
 #[derive(Debug, Default)]
 #[repr(transparent)]
 pub(crate) struct StepRecord(AtomicU64);

@@ -31,7 +31,8 @@ pub enum OnCollision {
     /// Refuse it with [`ClockError::Collision`].
     #[default]
     Reject,
-    /// Adopt it and count it.
+    /// Adopt it and count it. A service with a fixed node id may lose its state in a crash, and must then be able to continue
+    /// above its own earlier timestamps.
     Adopt,
 }
 

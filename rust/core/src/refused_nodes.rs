@@ -7,7 +7,9 @@ use crate::seq_latch::SeqLatch;
 use crate::sync::{AtomicU64, Ordering};
 
 /// How long a clock remembers what speaks against it.
+/// Without this limit, a long-running process would suspect itself after three unrelated faults.
 pub(crate) const MEMORY_NS: u64 = 600_000_000_000;
+/// Without this limit, forged node ids could exhaust the memory.
 const MAX_NODES: usize = 16;
 /// From this number of refused nodes on, a clock suspects itself.
 pub(crate) const SUSPECTS_ITSELF: usize = 3;

@@ -67,6 +67,8 @@ impl Utc {
     /// its peers that, and otherwise what it has heard.
     pub(crate) fn update(&mut self, own: Option<Measured>, peers: &Peers, now: Now, settings: &Settings) {
         let mut claims = claims(peers, own.map(|_| settings.origin), now, settings.tuning.round_ns as f64);
+        // An anchor's own estimate ranks with the estimates of other anchors, so a wrong anchor is outvoted even in its own
+        // process.
         claims.extend(own.map(|estimate| Claim { hops: 0, estimate, span_ns: estimate.span_ns() }));
         // Only those nearest to an anchor count: an estimate that was passed on and comes back confirms nothing.
         let fewest = claims.iter().map(|claim| claim.hops).min().unwrap_or(MAX_HOPS);

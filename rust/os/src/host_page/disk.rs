@@ -64,6 +64,9 @@ impl Drop for FileLock {
 /// A program may close descriptors that are not its own, as daemons do when they start, and their numbers then belong to other
 /// files. From then on, blocks are read and written through a mapping of the file. The mapping also keeps the `flock(2)` lock, which
 /// lasts until the open file description is no longer used. A forked child shares it.
+///
+/// A write does not reopen the path, because a process can run out of descriptors or lose its access. The mapping is only the
+/// fallback, because a full disk can end a process that writes through it with SIGBUS.
 #[derive(Debug)]
 pub(super) struct PageFile {
     file: ManuallyDrop<File>,

@@ -38,6 +38,7 @@ const FORMER_FORMAT: u64 = 1;
 pub(super) struct Mapping {
     format: Part<AtomicU64>,
     /// The sequence number of the latest durable record.
+    /// The file cannot show this, because a record that the disk has not yet confirmed looks valid in the page cache.
     confirmed: Part<AtomicU64>,
     /// The two parts of the [`PageTime`](super::page_time::PageTime).
     pub(super) lead_us: Part<AtomicI64>,

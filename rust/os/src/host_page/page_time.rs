@@ -22,6 +22,7 @@ use std::sync::atomic::{AtomicI64, AtomicU64, Ordering};
 /// Smaller differences come from the time between two readings.
 pub(super) const TOLERANCE_US: u64 = 10_000;
 /// Half of the default drift limit: other hosts still accept timestamps that are so far ahead.
+/// The lease is no substitute for this check: an error of 2 s is within the lease, but other hosts would reject the timestamps.
 pub(super) const SMALL_STEP_US: u64 = 250_000;
 /// Waiting confirms no larger step. A clock that was set wrong by hand may stay wrong for long, and would bind the host for years.
 pub(super) const LARGE_STEP_US: u64 = 3_600_000_000;

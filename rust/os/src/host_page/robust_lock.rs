@@ -4,6 +4,9 @@
 //! of its descriptors. The kernel's documentation calls such locks [robust futexes]. A mutex of the C library is not used: it keeps
 //! pointers in the shared memory, with which one process could make another one write to any address.
 //!
+//! File locks do not work here either. Forked children share a `flock(2)` lock, so each renewal would have to reopen the file. An
+//! `fcntl` lock is released as soon as any library in the process closes any descriptor of the file.
+//!
 //! [robust futexes]: https://docs.kernel.org/locking/robust-futex-ABI.html
 
 use std::io;
