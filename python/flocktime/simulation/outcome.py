@@ -21,7 +21,11 @@ Condition = Literal["honest", "troubled", "faulty"]
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """A measurement of the honest members at one instant."""
+    """A measurement of the honest members at one instant.
+
+    To judge accuracy, compare ``true_error_us`` of the timestamps with ``os_error_ns`` and ``os_spread_ns`` of the OS clocks.
+    ``intervals_missed`` counts the error bounds that do not contain true time.
+    """
 
     t_s: float  #: true time since the start of the run, in seconds
     alive: int  #: number of honest members that are running
@@ -80,7 +84,10 @@ class Summary:
 
 @dataclass(frozen=True, slots=True)
 class Totals:
-    """Counters for the whole run. Unless stated otherwise, they cover only honest members."""
+    """Counters for the whole run. Unless stated otherwise, they cover only honest members.
+
+    ``joint_steps`` and ``orders_refused`` show whether the flock was moved, or has rejected an operator's order to move.
+    """
 
     events: int  #: steps of the simulation
     datagrams: int  #: datagrams sent by all members
