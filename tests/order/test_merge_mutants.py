@@ -27,8 +27,11 @@ MUTANTS = {
         "reached, feed.room = fresh, (), at_once, reached, room",
         "reached, feed.room = fresh, (), at_once, fresh[-1][0] if fresh else feed.reached, room",
     ),
-    "events are compared with a clock that was set back": ("if passed is not None and", "if False and"),
-    "the time of a clock that was set back stands still": (" - timedelta(seconds=now - since)", ""),
+    "events are compared with a clock that was set back": (
+        "offset = self._clock.offset_of(timestamp)",
+        "return self._clock.offset_of(timestamp)",
+    ),
+    "the time of a clock that was set back stands still": (" - timedelta(seconds=now - self._past_since)", ""),
     "a pause counts as silence": ("now < feed.resumed + self._max_wait", "False"),
     "a dead feed slows down the others": ("overdue = self._old(now)", "overdue = Timestamp.MIN"),
     "the silent feeds are not named": ("if last > complete:", "if False:"),
