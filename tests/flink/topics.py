@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import gc
 import json
 import threading
 from collections import Counter, defaultdict
@@ -36,11 +37,15 @@ Tables = tuple[dict[tuple[Any, int], tuple[Any, ...]], set[tuple[int, int, str]]
 def running(cluster: Cluster, submit: Callable[[], None]) -> Iterator[Future[None]]:
     """Call a function that submits a job and waits for it. The job is cancelled afterwards."""
     with ThreadPoolExecutor() as pool:
+        # Freeing Java objects in this thread can move the other thread's calls to a new Java thread, in which Flink's planner
+        # raises a NullPointerException (FLINK-23020).
+        gc.disable()
         job = pool.submit(submit)
         try:
             until(lambda: job.done() or cluster.running_jobs())
             yield job
         finally:
+            gc.enable()
             cluster.cancel_jobs()
 
 
