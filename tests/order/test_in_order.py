@@ -177,6 +177,15 @@ def test_the_os_clock_is_set_back(epoch: int, first: int, caplog: pytest.LogCapt
     assert behind and 3600 - TIMEOUT_S < float(behind[1]) <= 3600
 
 
+def test_time_passes_before_the_first_event_although_the_clock_is_set_back() -> None:
+    """An event that is stamped and received 100 s after the start is not ahead of the clock."""
+    source = SkewedSource(0)
+    clock, start = Clock(source=source), Clock(source=source).now()
+    merged = merge.Merge(1, clock, max_wait=1, max_lead=timedelta(seconds=1), share=10, now=0)
+    source.set_wall(-3600)
+    assert merged._ahead(start + timedelta(seconds=100), now=100) <= timedelta(seconds=1)
+
+
 def test_an_earlier_epoch_does_not_show_that_the_clock_was_set_back(caplog: pytest.LogCaptureFixture) -> None:
     """Its timestamps may be of any time: a clock in the future is why the next epoch has begun."""
     clock = Clock(source=ManualSource(start_us=NOW_US))
