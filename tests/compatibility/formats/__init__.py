@@ -16,6 +16,8 @@ NAMES = (
     "log_lines",
     "log_record",
     "saved_run",
+    "saved_text",
+    "saved_timestamps",
     "sqlalchemy_cells",
     "sqlalchemy_replica",
     "stream_pickles",

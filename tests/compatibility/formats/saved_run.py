@@ -75,14 +75,33 @@ def _queries() -> dict[str, Any]:
 
 
 def write(folder: Path) -> None:
-    for name, query in _queries().items():
-        run = query.start()
-        run.feed(RECORDS[:SAVED_AFTER])
-        (folder / f"{name}.state").write_bytes(run.save())
+    write_states(folder, _queries(), RECORDS)
 
 
 def read(folder: Path) -> Results:
-    for name, query in _queries().items():
+    yield from read_states(folder, _queries(), RECORDS)
+
+
+def in_each_window(stream: fs.Stream, folds: dict[str, Any]) -> dict[str, Any]:
+    """A query with these folds for each kind of window."""
+    return {
+        "tumbling": stream.window(fs.Tumbling(60), by="pump", lateness=120).agg(**folds),
+        "sliding": stream.window(fs.Sliding(60, every=30), by="pump", early=fs.Every(20)).agg(**folds),
+        "session": stream.window(fs.Session(45), by="pump", lateness=120, early=fs.Count(2)).agg(**folds),
+    }
+
+
+def write_states(folder: Path, queries: dict[str, Any], records: list[dict[str, Any]]) -> None:
+    """Save a run of each query after ``SAVED_AFTER`` records."""
+    for name, query in queries.items():
+        run = query.start()
+        run.feed(records[:SAVED_AFTER])
+        (folder / f"{name}.state").write_bytes(run.save())
+
+
+def read_states(folder: Path, queries: dict[str, Any], records: list[dict[str, Any]]) -> Results:
+    """Yield the raw contents of each saved run, and its results for the remaining records."""
+    for name, query in queries.items():
         state = (folder / f"{name}.state").read_bytes()
         is_checksum_right = int.from_bytes(state[8:12]) == zlib.crc32(state[12:])
         yield f"{name}: raw header", [state[:8], is_checksum_right, state[12:16]]
@@ -90,7 +109,7 @@ def read(folder: Path) -> Results:
             yield f"{name}: raw {label}", value
 
         run = query.start(state=state)
-        outcomes = [*run.feed(RECORDS[SAVED_AFTER:]), *run.finish()]
+        outcomes = [*run.feed(records[SAVED_AFTER:]), *run.finish()]
         yield f"{name}: continued", [_outcome(each) for each in outcomes]
         yield f"{name}: report", attributes(run.report(), "records counted late future bad lead lead_key open")
 

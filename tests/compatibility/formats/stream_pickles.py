@@ -9,7 +9,14 @@ from pathlib import Path
 from typing import Any
 
 import flocktime.stream as fs
-from tests.compatibility.formats.saved_run import RECORDS, SAVED_AFTER, _contents, _outcome
+from tests.compatibility.formats.saved_run import (
+    RECORDS,
+    SAVED_AFTER,
+    _contents,
+    _outcome,
+    in_each_window,
+    write_states,
+)
 from tests.compatibility.programs import Results
 
 HEADER_BYTES = 14
@@ -18,11 +25,7 @@ HEADER_BYTES = 14
 def _queries() -> dict[str, Any]:
     stream = fs.Stream(time="at", arrival="received", unit="s", max_delay=30)
     folds = {"median": fs.quantile("bar", 0.5), "codes": fs.distinct("code")}
-    return {
-        "tumbling": stream.window(fs.Tumbling(60), by="pump", lateness=120).agg(**folds),
-        "sliding": stream.window(fs.Sliding(60, every=30), by="pump", early=fs.Every(20)).agg(**folds),
-        "session": stream.window(fs.Session(45), by="pump", lateness=120, early=fs.Count(2)).agg(**folds),
-    }
+    return in_each_window(stream, folds)
 
 
 def _with_each_fold() -> Any:
@@ -45,10 +48,7 @@ def _classes(pickled: bytes) -> list[str]:
 
 
 def write(folder: Path) -> None:
-    for name, query in _queries().items():
-        run = query.start()
-        run.feed(RECORDS[:SAVED_AFTER])
-        (folder / f"{name}.state").write_bytes(run.save())
+    write_states(folder, _queries(), RECORDS)
 
     query = _with_each_fold()
     (folder / "query.pickle").write_bytes(pickle.dumps(query, 4))

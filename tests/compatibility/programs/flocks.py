@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from flocktime import Flock
+from flocktime.flock import new_key
 from flocktime.integrations.headers import extract, inject
 from flocktime.simulation import simulate
 from tests.compatibility.programs import Results, attempt, attributes, renamed
@@ -48,3 +49,9 @@ def moving() -> Results:
     with Flock(name="orders", auto_step=False, min_drift=0.05) as flock:
         yield "step", flock.status().step
         yield "alone", attempt(flock.move_to_reference, dry_run=True)
+
+
+def several_keys_in_a_string() -> Results:
+    first, second = new_key(1), new_key(2)
+    for label, separator in {"comma": ",", "space": " ", "lines": "\n# the next key\n"}.items():
+        yield label, attempt(lambda keys: Flock(key=keys).close(), first + separator + second)

@@ -96,3 +96,11 @@ def own_fold() -> Results:
             return state
 
     yield "distinct", _folded(Distinct(), ["a", "b", "a"])
+
+
+def as_text() -> Results:
+    columns = {"digits": ["9", "010", "10"], "markers": ["NA", "", "-"], "missing": [None, float("nan"), "1.0"]}
+    for fold in (fs.min, fs.max, fs.distinct):
+        for label, values in columns.items():
+            yield f"{fold.__name__} of {label}", _folded(fold("value", text=True), values)
+        yield f"{fold.__name__} without a bool", attempt(fold, "value", text="yes")

@@ -3,6 +3,8 @@
 from __future__ import annotations
 
 import json
+import subprocess
+import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -78,3 +80,10 @@ def tail_latency() -> Results:
         found = slow_calls([path])
     yield "calls", [attributes(call, "caller service calls at_once p50_us p99_us slowest_us") for call in found.calls]
     yield "a single path", attempt(slow_calls, "traces.json")
+
+
+def merge_with_a_time_format() -> Results:
+    with _file("first done=260301.1200\nthird done=260301.1202\n") as one, _file("second done=260301.1201\n") as other:
+        command = [sys.executable, "-P", "-m", "flocktime", "merge", "--time-format", "done=%y%m%d.%H%M", one, other]
+        output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+    yield "order", [line.split()[-2] for line in output.splitlines()]

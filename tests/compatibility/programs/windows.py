@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 import duckdb
 
 import flocktime.stream as fs
-from tests.compatibility.programs import Results, at, attempt, attributes
+from flocktime.order import Watermark, in_order
+from tests.compatibility.programs import Results, at, attempt, attributes, manual_clock
 
 READINGS = [
     {"pump": "a", "at": 10, "received": 12, "bar": 2, "code": "B2"},
@@ -86,3 +87,28 @@ def sql() -> Results:
     except duckdb.Error:
         yield "min and max of text", "the database refuses the statement"
     yield "a function as column", attempt(rows, fs.Tumbling(60), n=fs.sum(len))
+
+
+def times_of_other_programs() -> Results:
+    minute = fs.Stream(time="at").window(fs.Tumbling(60))
+    yield "named zone", _panes(minute, [{"at": "2026-01-02 03:04:05 UTC"}])
+    yield "nginx", _panes(minute, [{"at": "02/Jan/2026:03:04:05 +0100"}])
+
+
+def saved_at_a_pane() -> Results:
+    query = fs.Stream(time="at", unit="s").window(fs.Tumbling(60)).agg(n=fs.count())
+    run = query.start()
+    for _ in run.panes([{"at": 10}, {"at": 70}]):
+        break
+    for repeat in (True, False):
+        restored = query.start(state=run.save(repeat=repeat))
+        yield f"repeat={repeat}", [(pane.start, pane.value) for pane in restored.finish()]
+    yield "no bool", attempt(run.save, repeat="yes")
+
+
+def merged_feeds() -> Results:
+    orders = [(at(-200), {"step": "ordered"}), Watermark(at(-100)), (at(-10), {"step": "returned"})]
+    stock = [(at(-190, node=3), {"step": "shipped"})]
+    query = fs.Stream().window(fs.Session(60)).agg(steps=fs.collect("step"))
+    panes = query.run(in_order(orders, stock, clock=manual_clock(), max_wait=600))
+    yield "sessions", [attributes(pane, "start end value kind") for pane in panes]
