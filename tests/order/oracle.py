@@ -31,6 +31,8 @@ class Connection:
     room: int
     reached: Timestamp = Timestamp.MIN
     resumed: float = float("-inf")
+    gained: float = float("-inf")
+    is_near_overflow: bool = False
     lag: float | None = float("inf")
 
 
@@ -72,7 +74,7 @@ class Oracle:
             if connection.lag is None or lag - connection.lag > self.max_wait:
                 connection.lag = lag
             elif connection.lag - lag > self.max_wait / 4:  # it is catching up
-                connection.lag, connection.resumed = lag, now
+                connection.lag, connection.gained = lag, now
 
     def inside(self, feed: int) -> int:
         """Events of a feed that use memory, after the caller has taken what was released before."""
@@ -108,8 +110,16 @@ class Oracle:
         return (passed or self.is_old(event, now, time)) and all(
             event.timestamp <= self.shown(feed)
             for feed, connection in enumerate(self.connections)
-            if connection.room <= 0 or now < connection.resumed + self.max_wait
+            if self.has_backlog(connection, now)
         )
+
+    def has_backlog(self, connection: Connection, now: float) -> bool:
+        """The feed was paused recently, or it is catching up and no paused feed is about to lose events."""
+        if connection.room <= 0 or now < connection.resumed + self.max_wait:
+            return True
+        if any(each.is_near_overflow and each.room <= 0 for each in self.connections):
+            return False
+        return now < connection.gained + self.max_wait
 
     def is_old(self, event: Waiting, now: float, time: Timestamp) -> bool:
         """A share is full, the event is old, and all feeds that have not reached it were left behind before."""

@@ -105,6 +105,60 @@ def test_a_feed_that_catches_up_is_awaited(collector, speed) -> None:
     assert len(collector.received) == 110
 
 
+def replay_beside(collector, live, *, pushes) -> None:
+    """For 8 s, one feed replays a backlog at twenty times real time. The first steps each push one live event."""
+    replay = deque()
+    collector.connect(live, replay)
+    for step in collector.steps(8):
+        replay.append((collector.ago(600 - 19 * collector.now), "old"))
+        if step < pushes:
+            live.push("live")
+
+
+@pytest.mark.parametrize("max_delay", [None, 0.05])
+@pytest.mark.parametrize("overflow", ["reject", "drop_oldest"])
+def test_a_replay_does_not_overflow_a_live_buffer(collector, overflow, max_delay, caplog) -> None:
+    """Every live event arrives. One warning names both feeds and the capacity."""
+    with EventBuffer(100, clock=collector.clock, overflow=overflow, max_delay=max_delay) as live:
+        replay_beside(collector, live, pushes=400)
+    list(collector.steps(3))
+    assert [each.late for each in collector.received if each.event == "live"] == [False] * 400
+    (warning,) = caplog.messages
+    assert "waiting for feed 1" in warning
+    assert "Feed 0 is an EventBuffer" in warning
+    assert "capacity (now 100)" in warning
+
+
+@pytest.mark.parametrize(
+    ("overflow", "level", "waits"), [("reject", 50, True), ("reject", 51, False), ("block", 101, True)]
+)
+def test_a_buffer_waits_for_a_replay_until_it_is_half_full(collector, overflow, level, waits, caplog) -> None:
+    """A buffer that blocks its producers loses nothing, so it waits even when it is full."""
+    replay_beside(collector, EventBuffer(101, clock=collector.clock, overflow=overflow), pushes=SHARE + level)
+    assert collector.is_in_order == waits
+    assert (caplog.messages == []) == waits
+
+
+def test_a_closed_buffer_waits_for_a_replay(collector) -> None:
+    """It receives no more events, so it cannot overflow."""
+    with EventBuffer(100, clock=collector.clock) as full:
+        full.push_many(range(100))
+    replay_beside(collector, full, pushes=0)
+    assert {each.event for each in collector.received} == {"old"}
+
+
+def test_a_buffer_near_overflow_causes_no_busy_loop(collector) -> None:
+    """Its level prevents the consumer from sleeping only until the merge has seen that level."""
+    live = EventBuffer(100, clock=collector.clock)
+    collector.connect(live, deque())
+    live.push_many(range(SHARE + 49))
+    for is_news in (True, False):
+        collector.feeds.release(collector.now)
+        live.push("live")
+        with collector.feeds.waking(lambda: None) as is_ready:
+            assert is_ready == is_news
+
+
 def test_a_replay_with_slow_pages_is_awaited(collector) -> None:
     """Only its first page arrives within ``max_wait`` of the other feed's events."""
     paged, quiet = deque(), deque([(collector.ago(1), "quiet")])

@@ -110,6 +110,13 @@ class MergeAgainstOracle(RuleBasedStateMachine):
             while self.release():
                 pass
 
+    @rule(feeds=st.sets(FEEDS))
+    def buffers_fill(self, feeds: set[int]) -> None:
+        """These feeds are near overflow from now on, and the other feeds are not."""
+        self.merge.near_overflow = [feed for feed in range(self.feeds) if feed in feeds]
+        for feed, connection in enumerate(self.oracle.connections):
+            connection.is_near_overflow = feed in feeds
+
     @rule()
     def events_leave(self) -> None:
         self.release()
@@ -148,7 +155,7 @@ class MergeAgainstOracle(RuleBasedStateMachine):
         rest = self.merge.take_all()
         assert sorted(self.released + [each.event for each in rest]) == self.read
         missing = {each.event: each.missing for each in rest}
-        assert all(missing[each.event] == self.oracle.missing(each) for each in self.oracle.waiting)
+        assert all(missing.get(each.event) == self.oracle.missing(each) for each in self.oracle.waiting)
         self.start(self.feeds, self.oracle.share)
 
 
