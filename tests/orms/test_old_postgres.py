@@ -1,4 +1,4 @@
-"""The queries of PostgreSQL's catalogue. Set ``OLD_POSTGRES`` to the ``bin`` folder of version 11 to run them there."""
+"""The queries of PostgreSQL's catalogue. Set ``OLD_POSTGRES`` to the ``bin`` folder of version 11 to run them there too."""
 
 from __future__ import annotations
 
@@ -11,11 +11,16 @@ from flocktime.integrations.replication import ReplicationError
 from tests import databases
 from tests.orms.sites import SqlAlchemySite
 
+pytestmark = pytest.mark.usefixtures("postgres")
 
-@pytest.fixture(scope="module")
-def postgres():
+
+@pytest.fixture(scope="module", params=["installed_server", "old_server"])
+def postgres(request):
     with pytest.MonkeyPatch.context() as patch:
-        if folder := os.environ.get("OLD_POSTGRES"):
+        if request.param == "old_server":
+            folder = os.environ.get("OLD_POSTGRES")
+            if not folder:
+                pytest.skip("OLD_POSTGRES does not name the bin folder of PostgreSQL 11")
             patch.setattr(databases, "postgres_tool", Path(folder).joinpath)
         with databases.postgres_primary() as host:
             yield host
