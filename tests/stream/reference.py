@@ -1,6 +1,7 @@
 """A slow run of a query. It keeps all records of each window, and looks at all windows for each record.
 
-It supports numbers in seconds as times, records ``{"at", "received", "key", "value"}``, and the folds ``FOLDS``.
+It supports records ``{"at", "received", "key", "value"}`` and the folds ``FOLDS``. Times are whole seconds. ``"at"`` may also
+be a timestamp: its second selects the windows, and the whole timestamp decides the order within them.
 """
 
 from __future__ import annotations
@@ -10,6 +11,7 @@ from math import inf
 from typing import Any
 
 import flocktime.stream as fs
+from flocktime import Timestamp
 
 FOLDS = {
     "n": fs.count(),
@@ -23,6 +25,10 @@ FOLDS = {
 }
 
 
+def second(at: int | Timestamp) -> int:
+    return at.physical_us // 1_000_000 if isinstance(at, Timestamp) else at
+
+
 @dataclass(eq=False)
 class Window:
     key: Any
@@ -30,7 +36,7 @@ class Window:
     end: int
     closed: bool
     rank: Any = 0
-    records: list[tuple[int, int, int]] = field(default_factory=list)
+    records: list[tuple[int | Timestamp, int, int]] = field(default_factory=list)
     panes: tuple[fs.Pane, ...] = ()
     changes: int = 0
 
@@ -58,7 +64,7 @@ class Reference:
         for record in records:
             self.position += 1
             self.advance(record["received"])
-            lead = record["at"] - self.clock
+            lead = second(record["at"]) - self.clock
             if lead > self.windowed.stream.max_lead:
                 self.found.append(fs.Aside(record, self.position, "future", lead=lead))
             elif missed := self.add(record["at"], record["key"], record["value"]):
@@ -85,6 +91,8 @@ class Reference:
         while (at := min([*map(self.next_time, self.windows), self.fires[False][0], self.fires[True][0]])) <= clock:
             for window in sorted(self.windows, key=self.order):
                 if not window.closed and self.next_time(window) == at:
+                    if not self.windowed.early:
+                        window.rank = 0, self.order(window)
                     window.closed = True
                     self.emit(window, "on-time")
                 if window.closed and self.next_time(window) == at:
@@ -103,17 +111,20 @@ class Reference:
         """The order of windows that close at the same time."""
         if isinstance(self.windowed.window, fs.Session):
             return self.keys[window.key], window.start
+        if window.closed:  # Last corrections follow the order in which their windows could first emit a pane.
+            return window.end, window.rank
         step, offset = self.windowed.window.step, self.windowed.window.offset
-        return window.end, min(((time - offset) // step, position) for time, position, _ in window.records)
+        return window.end, min(((second(time) - offset) // step, position) for time, position, _ in window.records)
 
-    def add(self, time: int, key: Any, value: int) -> list[tuple[int, int]]:
+    def add(self, time: int | Timestamp, key: Any, value: int) -> list[tuple[int, int]]:
         """Add a record, and return the windows that miss it."""
         missed = []
-        for window in self.windows_of(time, key):
+        for window in self.windows_of(second(time), key):
             if window.end + self.keep <= self.clock:
                 missed.append((window.start, window.end))
                 continue
             if window not in self.windows:
+                window.rank = 1, self.position
                 self.windows.append(window)
             window.records.append((time, self.position, value))
             window.closed = window.end + self.delay <= self.clock
