@@ -101,3 +101,14 @@ def test_a_list_of_pairs_is_one_feed() -> None:
     """That also holds if its events are lists of pairs."""
     pairs = [(Timestamp(1), [PAIR]), (Timestamp(2), [PAIR])]
     assert [each[:2] for each in in_order(pairs)] == pairs
+
+
+@pytest.mark.parametrize(("pushed", "warnings"), [(10, 0), (11, 1)])
+def test_a_paused_buffer_that_overflows_is_reported_once(pushed, warnings, caplog) -> None:
+    """It waits for a silent feed."""
+    live = EventBuffer(10, overflow="drop_oldest")
+    feeds = Feeds((live, []), list, clock=None, max_wait=HOUR, max_lead=1, max_items=6)
+    for count in (3, pushed, 0):
+        live.push_many(range(count))
+        feeds.release(0)
+    assert caplog.text.count("has dropped or rejected") == warnings

@@ -100,6 +100,13 @@ def test_given_timestamps_are_refused_until_the_buffer_is_finished(max_delay):
     assert list(STAMPED.run(buffer)) == []
 
 
+def test_a_buffer_with_max_delay_and_the_node_id_zero_is_still_accepted():
+    """Programs of 0.4.0 could use it."""
+    with EventBuffer(9, clock=Clock(node=0), max_delay=1) as buffer:
+        buffer.push("event")
+    assert total(STAMPED.run(buffer)) == 1
+
+
 def test_the_error_for_an_async_generator_names_the_async_calls():
     """A source that supports both kinds of iteration, such as a Django queryset, is still read."""
 
