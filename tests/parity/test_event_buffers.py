@@ -20,7 +20,9 @@ from tests.support import MAX_NODE, NOW_US
 Fields = tuple[int, int, int, int]  # physical_us, logical, node, epoch
 
 #: The complete class, once on each backend. Its ``__new__`` calls ``super()``, which works only in the class itself.
-METHODS = {name: member for name, member in vars(EventBuffer).items() if name != "__new__"}
+METHODS = {
+    name: member for name, member in vars(EventBuffer).items() if name not in ("__new__", *EventBuffer.__slots__)
+}
 WHOLE = [type("EventBuffer", (backend.EventBuffer,), METHODS) for backend in BACKENDS]
 
 
