@@ -3,6 +3,8 @@
 Each service is a process, and calls the next service. Queues stand for the network. Flocks need the compiled core.
 """
 
+from __future__ import annotations
+
 import multiprocessing
 import random
 import time
@@ -11,7 +13,7 @@ from multiprocessing.connection import Connection
 from multiprocessing.queues import Queue
 
 import flocktime.stream as fs
-from flocktime import EventBuffer, Flock
+from flocktime import EventBuffer, Flock, Timestamp
 from flocktime.events import BufferClosed, BufferEmpty
 from flocktime.order import Watermark, in_order
 from flocktime.testing import SkewedSource
@@ -20,8 +22,15 @@ from flocktime.testing import SkewedSource
 SKEW = {"orders": 0.2, "stock": 0.05, "billing": -0.2}
 VISITS = fs.Stream().window(fs.Session(2), by="user").agg(path=fs.collect("service"), ms=fs.sum("ms"))
 
+#: A user, and the caller's timestamp.
+Request = tuple[str, Timestamp | None] | None
+#: What a service sends to the collector.
+Message = tuple[Timestamp, object] | Watermark | None
 
-def serve(name: str, discovery: Connection, requests: Queue, next_service: Queue, link: Queue) -> None:
+
+def serve(
+    name: str, discovery: Connection, requests: Queue[Request], next_service: Queue[Request], link: Queue[Message]
+) -> None:
     """Record an event for each request, and pass the request on. ``None`` ends a queue."""
     with Flock("127.0.0.1:0", name=name, source=SkewedSource(SKEW[name]), round=0.1) as flock:
         discovery.send(flock.address)
@@ -39,10 +48,11 @@ def serve(name: str, discovery: Connection, requests: Queue, next_service: Queue
         shipping.result()
 
 
-def ship(buffer: EventBuffer, link: Queue) -> None:
+def ship(buffer: EventBuffer[object], link: Queue[Message]) -> None:
     """Send the buffer's events to the collector, and heartbeats while there are none."""
     while True:
         watermark = buffer.watermark  # Unlike clock.now(), this cannot overtake a buffered event.
+        assert watermark is not None  # A buffer that stamps its events always has a watermark.
         try:
             link.put(buffer.pop(timeout=0.1))
         except BufferEmpty:
@@ -52,7 +62,7 @@ def ship(buffer: EventBuffer, link: Queue) -> None:
             return
 
 
-def visit(orders: Queue) -> None:
+def visit(orders: Queue[Request]) -> None:
     """Send three requests. Heartbeats close their sessions while the services are idle."""
     for number in (1, 2, 3):
         orders.put((f"user-{number}", None))
@@ -61,8 +71,8 @@ def visit(orders: Queue) -> None:
 
 
 def main() -> None:
-    calls = [multiprocessing.Queue() for _ in range(len(SKEW) + 1)]
-    links = [multiprocessing.Queue(1000) for _ in SKEW]
+    calls: list[Queue[Request]] = [multiprocessing.Queue() for _ in range(len(SKEW) + 1)]
+    links: list[Queue[Message]] = [multiprocessing.Queue(1000) for _ in SKEW]
     services = []
     for index, name in enumerate(SKEW):
         service, discovery = multiprocessing.Pipe()
