@@ -1,6 +1,6 @@
-"""The Redis pipeline under pauses, kills, restarts and clock steps: each stored event is counted once.
+"""The Redis pipeline under kills, terminations and lost replies: each acknowledged event is counted once.
 
-Takes 6 min. Needs redis-server 7, the package redis.
+Takes 6 min. Needs redis-server 7, the packages redis, gunicorn and gevent.
 """
 
 from __future__ import annotations
@@ -16,7 +16,7 @@ if TYPE_CHECKING:
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
-    return command.run("pipeline_faults", __doc__, campaign, arguments, runs=50, parallel=5, seed=0)
+    return command.run("pipeline_faults", __doc__, campaign, arguments, runs=30, parallel=5, seed=0)
 
 
 if __name__ == "__main__":

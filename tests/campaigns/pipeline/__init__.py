@@ -1,1 +1,1 @@
-"""The Redis programs of ``examples/pipeline`` under pauses, kills, restarts and clock steps."""
+"""``flocktime.stream.redis`` under kills, terminations, pauses and lost replies."""

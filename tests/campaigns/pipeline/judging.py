@@ -1,92 +1,88 @@
-"""Compares the collector's output with the events that Redis has stored."""
+"""Compares the journal of a query's collectors with the journal of the services."""
 
 from __future__ import annotations
 
 from collections import Counter
-from dataclasses import dataclass
 from datetime import datetime
-from typing import Any, NamedTuple
+from typing import Any
 
 from flocktime import Timestamp
 
-
-class Stored(NamedTuple):
-    timestamp: Timestamp
-    stream: str
-
-
-class Handled(NamedTuple):
-    """A line of the collectors' journal. ``flagged`` means late or ahead."""
-
-    id: str
-    pid: int
-    flagged: bool
-    missing: list[str]
+Lines = list[dict[str, Any]]
+#: The key, the start and the end.
+Window = tuple[str, str, str]
 
 
-@dataclass
-class Record:
-    """What happened in one run."""
+class Sent:
+    """What the services have recorded.
 
-    stored: dict[str, Stored]
-    #: The events of producers that shut down cleanly.
-    shipped: list[str]
-    handled: list[Handled]
-    panes: list[dict[str, Any]]
-    asides: list[dict[str, Any]]
-    #: The streams whose timestamps never went back.
-    steady: set[str]
+    An event is acknowledged if a later ``flush`` has returned in its process, or if that process has exited normally.
+    """
+
+    def __init__(self, lines: Lines) -> None:
+        pushed = {line["event"]["id"]: line for line in lines if line["what"] == "pushed"}
+        self.events = {line["event"]["id"]: line["event"] for line in lines if "event" in line}
+        self.timestamps = {event: Timestamp.from_str(line["timestamp"]) for event, line in pushed.items()}
+        safe_until = {line["pid"]: Timestamp.MIN for line in lines if line["what"] in ("killed", "gave up")}
+        for line in lines:
+            if line["what"] == "flushed" and line["pid"] in safe_until:
+                safe_until[line["pid"]] = max(safe_until[line["pid"]], Timestamp.from_str(line["timestamp"]))
+        self.acknowledged = {
+            event
+            for event, line in pushed.items()
+            if self.timestamps[event] <= safe_until.get(line["pid"], Timestamp.MAX)
+        }
 
 
-def judge(record: Record) -> dict[str, int]:
-    """Count the violations of each invariant."""
-    counted = Counter(event for pane in record.panes for event in pane["value"]["ids"])
-    counted.update(aside["record"]["id"] for aside in record.asides)
-    windows = {(pane["key"], pane["start"]) for pane in record.panes}
+class Output:
+    """The contents of a sink that deletes ``pane.replaces``, upserts each pane, and identifies an aside by its position."""
+
+    def __init__(self, lines: Lines) -> None:
+        self.windows: dict[Window, list[str]] = {}
+        self.asides: dict[tuple[str, int], str] = {}
+        for line in lines:
+            if "aside" in line:
+                self.asides[line["aside"], line["position"]] = line["reason"]
+                continue
+            for replaced in line["replaces"]:
+                self.windows.pop(tuple(replaced), None)
+            self.windows[tuple(line["window"])] = line["ids"]
+        self.counted = Counter(event for events in self.windows.values() for event in events)
+        self.counted.update(event for event, _ in self.asides)
+
+
+def judge(sent: Sent, output: Output, by: str) -> dict[str, int]:
+    """Count the violations of each invariant, for a query whose key is the column ``by``."""
     return {
-        "events in no window and no aside": len(record.stored.keys() - counted.keys()),
-        "events counted twice": sum(times > 1 for times in counted.values()),
-        "events shipped or counted, but not stored": len({*record.shipped, *counted} - record.stored.keys()),
-        "events in a wrong window": sum(_misplaced(pane, record.stored) for pane in record.panes),
-        "windows emitted twice": len(record.panes) - len(windows),
-        "events out of order without a flag": _unflagged(record),
-        "events overtaken without `missing`": _overtaken(record),
+        "acknowledged events in no window and no aside": len(sent.acknowledged - output.counted.keys()),
+        "events counted twice": sum(times > 1 for times in output.counted.values()),
+        "effects before causes": _effects_before_causes(output),
+        "events that no service pushed": len(output.counted.keys() - sent.events.keys()),
+        "events in a wrong window": _misplaced(sent, output, by),
+        "asides that are not late": sum(reason != "late" for reason in output.asides.values()),
     }
 
 
-def _misplaced(pane: dict[str, Any], stored: dict[str, Stored]) -> int:
-    start, end = datetime.fromisoformat(pane["start"]), datetime.fromisoformat(pane["end"])
-    events = [stored[event] for event in pane["value"]["ids"] if event in stored]
-    return sum(stream != pane["key"] or not start <= timestamp.to_datetime() < end for timestamp, stream in events)
-
-
-def _unflagged(record: Record) -> int:
-    """Within one collector process, the events that are neither late nor ahead must ascend."""
-    latest: dict[int, Timestamp] = {}
+def _effects_before_causes(output: Output) -> int:
+    """The steps of an order must ascend within each window, and from one window of a key to the next."""
+    previous: dict[tuple[str, str], int] = {}
     wrong = 0
-    for each in record.handled:
-        if each.flagged or each.id not in record.stored:
-            continue
-        timestamp = record.stored[each.id].timestamp
-        if timestamp < latest.get(each.pid, Timestamp.MIN):
-            wrong += 1
-        else:
-            latest[each.pid] = timestamp
+    for (key, _, _), events in sorted(output.windows.items()):
+        for event in events:
+            order, step = event.split("/")
+            if int(step) < previous.get((key, order), 0):
+                wrong += 1
+            previous[key, order] = int(step)
     return wrong
 
 
-def _overtaken(record: Record) -> int:
-    """An event that overtakes an event of a steady stream must list that stream as missing, also across restarts."""
-    committed = {each.id: index for index, each in enumerate(record.handled)}  # Earlier attempts were rolled back.
-    complete = dict.fromkeys(record.steady, Timestamp.MIN)
+def _misplaced(sent: Sent, output: Output, by: str) -> int:
     wrong = 0
-    for index, each in enumerate(record.handled):
-        if committed[each.id] != index or each.id not in record.stored:
-            continue
-        timestamp, stream = record.stored[each.id]
-        if stream in complete and timestamp < complete[stream]:
-            wrong += 1
-        if not each.flagged:
-            for other in record.steady.difference(each.missing):
-                complete[other] = max(complete[other], timestamp)
+    for (key, start, end), events in output.windows.items():
+        for event in sent.timestamps.keys() & events:
+            is_inside = (
+                datetime.fromisoformat(start) <= sent.timestamps[event].to_datetime() < datetime.fromisoformat(end)
+            )
+            if sent.events[event][by] != key or not is_inside:
+                wrong += 1
     return wrong

@@ -1,39 +1,68 @@
-"""The judge notices each kind of violation."""
+"""The judge notices each kind of violation, and accepts what the module's contract allows."""
+
+from collections import Counter
 
 import pytest
 
 from flocktime import Timestamp
-from tests.campaigns.pipeline.judging import Handled, Record, Stored, judge
+from tests.campaigns.pipeline.judging import Output, Sent, judge
+
+LOST, TWICE = "acknowledged events in no window and no aside", "events counted twice"
 
 
-def correct_record():
-    """Event b stopped waiting for the stream of event a, which was then late."""
-    start, end = "1970-01-01 00:00:01+00:00", "1970-01-01 00:00:02+00:00"
-    return Record(
-        stored={"a": Stored(Timestamp(500_000), "stock"), "b": Stored(Timestamp(1_500_000), "orders")},
-        shipped=["a", "b"],
-        handled=[Handled("b", 1, False, ["stock"]), Handled("a", 1, True, [])],
-        panes=[{"key": "orders", "start": start, "end": end, "value": {"ids": ["b"]}}],
-        asides=[{"record": {"id": "a"}}],
-        steady={"orders", "stock"},
-    )
+def at(second):
+    return Timestamp(second * 1_000_000)
 
 
-DAMAGE = {
-    "events in no window and no aside": lambda record: record.asides.clear(),
-    "events counted twice": lambda record: record.asides.append({"record": {"id": "b"}}),
-    "events shipped or counted, but not stored": lambda record: record.shipped.append("c"),
-    "events in a wrong window": lambda record: record.panes[0].update(end="1970-01-01 00:00:01.5+00:00"),
-    "windows emitted twice": lambda record: record.panes.append({**record.panes[0], "value": {"ids": []}}),
-    "events out of order without a flag": lambda record: record.handled.append(Handled("a", 1, False, [])),
-    "events overtaken without `missing`": lambda record: record.handled[0].missing.clear(),
-}
+def pane(*steps, key="a", start=0, end=9, replaces=()):
+    window = [key, at(start).to_datetime().isoformat(), at(end).to_datetime().isoformat()]
+    return {"window": window, "ids": [f"a/{step}" for step in steps], "replaces": [each["window"] for each in replaces]}
 
 
-@pytest.mark.parametrize("violation", DAMAGE)
-def test_damage_is_noticed(violation):
-    """Each change to a correct record violates exactly one invariant."""
-    record, clean = correct_record(), dict.fromkeys(DAMAGE, 0)
-    assert judge(record) == clean
-    DAMAGE[violation](record)
-    assert judge(record) == {**clean, violation: 1}
+def aside(step, position=0, reason="late"):
+    return {"aside": f"a/{step}", "position": position, "reason": reason}
+
+
+def violations(output, notes=()):
+    """Process 1 has pushed the steps 1, 2 and 3 of order a, at those seconds."""
+    pushed = [
+        {"what": "pushed", "pid": 1, "event": {"id": f"a/{step}", "order": "a"}, "timestamp": str(at(step))}
+        for step in (1, 2, 3)
+    ]
+    return +Counter(judge(Sent([*pushed, *notes]), Output(output), "order"))
+
+
+def test_repeated_and_replaced_output_is_correct():
+    """A successor repeats the output since the last checkpoint."""
+    first = pane(1, end=2)
+    assert not violations([first, pane(1, 2, replaces=[first]), aside(3)] * 2)
+
+
+@pytest.mark.parametrize(
+    ("violation", "output"),
+    [
+        (LOST, [pane(1, 2)]),
+        (LOST, [pane(1, 2, 3), pane(1, 2)]),
+        (TWICE, [pane(1, 2, 2, 3)]),
+        (TWICE, [pane(1, end=2), pane(1, 2, 3)]),
+        (TWICE, [pane(1, 2, 3), aside(3)]),
+        (TWICE, [pane(1, 2), aside(3), aside(3, position=1)]),
+        ("effects before causes", [pane(1, 3, 2)]),
+        ("effects before causes", [pane(1, 3), pane(2, start=2)]),
+        ("events that no service pushed", [pane(1, 2, 3, 4)]),
+        ("events in a wrong window", [pane(1, 2, 3, end=3)]),
+        ("events in a wrong window", [pane(1, 2), pane(3, key="b")]),
+        ("asides that are not late", [pane(1, 2), aside(3, reason="bad")]),
+    ],
+)
+def test_damage_is_noticed(violation, output):
+    """Each wrong output violates exactly one invariant."""
+    assert violations(output) == {violation: 1}
+
+
+@pytest.mark.parametrize("end", ["killed", "gave up"])
+def test_an_abnormal_end_excuses_only_its_own_unflushed_events(end):
+    """The events up to a flush, and the events of other processes, must still arrive."""
+    flushed = {"what": "flushed", "pid": 1, "timestamp": str(at(2))}
+    assert violations([], [flushed, {"what": end, "pid": 1}]) == {LOST: 2}
+    assert violations([], [flushed, {"what": end, "pid": 2}]) == {LOST: 3}

@@ -1,0 +1,128 @@
+"""Starts, observes and ends the services and the collectors of a run."""
+
+from __future__ import annotations
+
+import signal
+import socket
+import time
+from collections.abc import Callable
+from contextlib import suppress
+from pathlib import Path
+from urllib.parse import urlencode
+
+from tests.campaigns.common.processes import TIMEOUT_S, ChildProcess, HarnessError
+from tests.redis_streams.server import Server
+
+
+def wait_for(what: str, condition: Callable[[], object]) -> None:
+    deadline = time.monotonic() + TIMEOUT_S
+    while not condition():
+        if time.monotonic() > deadline:
+            raise HarnessError(f"waited {TIMEOUT_S:g} s for {what}")
+        time.sleep(0.1)
+
+
+def terminate(child: ChildProcess) -> None:
+    child.send_signal(signal.SIGTERM)
+    wait_for(f"{child.name} to shut down", lambda: child.process.poll() is not None)
+    if child.process.returncode not in (0, -signal.SIGTERM):
+        raise HarnessError(f"{child.name} ended with exit code {child.process.returncode}\n{child.errors()}")
+
+
+class Gunicorn:
+    """One service, on a Unix socket in ``folder``."""
+
+    def __init__(self, name: str, offset_s: float, worker: str, redis_port: int, folder: Path) -> None:
+        self.address, self.log = folder / f"{name}.socket", folder / f"{name}.log"
+        arguments = [
+            f"--config=python:{__package__}.gunicorn_settings",
+            f"--bind=unix:{self.address}",
+            f"--worker-class={worker}",
+            f"--error-logfile={self.log}",
+            f"{__package__}.service:Service({name!r}, {offset_s}, {redis_port}, {str(folder / 'sent')!r})",
+        ]
+        self.master = ChildProcess(name, "gunicorn", arguments)
+
+    def is_ready(self) -> bool:
+        if self.master.process.poll() is not None:
+            raise HarnessError(f"{self.master.name} did not start\n{self.master.errors()}")
+        return self.address.exists()
+
+    def request(self, **values: object) -> str:
+        """Return the timestamp of the request's last event, or an empty string if the worker has ended first."""
+        reply = ""
+        with socket.socket(socket.AF_UNIX) as connection, suppress(ConnectionError):
+            connection.settimeout(TIMEOUT_S)
+            connection.connect(str(self.address))
+            connection.sendall(f"GET /?{urlencode(values)} HTTP/1.0\r\n\r\n".encode())
+            with connection.makefile() as file:
+                reply = file.read()
+        if reply and not reply.startswith("HTTP/1.0 200"):
+            raise HarnessError(f"a request to {self.master.name} has failed\n{self.log.read_text()}")
+        return reply.partition("\n\n")[2]
+
+    def stop(self) -> None:
+        terminate(self.master)
+        if "WORKER TIMEOUT" in (log := self.log.read_text()):
+            raise HarnessError(f"a worker of {self.master.name} hung\n{log}")
+
+    def close(self) -> None:
+        self.master.send_signal(signal.SIGQUIT)  # SIGKILL would leave the workers behind.
+        self.master.close()
+
+
+class Collectors:
+    """Two collectors of one query, of which one uses asyncio."""
+
+    def __init__(self, name: str, server: Server, redis_port: int) -> None:
+        self.name, self.journal = name, server.folder / name
+        self._client, self._port = server.client, redis_port
+        self.children = {mode: self._start(mode) for mode in ("sync", "asyncio")}
+
+    def _start(self, mode: str) -> ChildProcess:
+        arguments = [self.name, mode, str(self._port), str(self.journal)]
+        return ChildProcess(f"the {mode} collector of {self.name!r}", f"{__package__}.collector", arguments)
+
+    def check(self) -> None:
+        """No fault of another process may end a collector."""
+        for child in self.children.values():
+            if (code := child.process.poll()) is not None:
+                raise HarnessError(f"{child.name} ended with exit code {code}\n{child.errors()}")
+
+    def is_ready(self) -> bool:
+        """Whether both collectors have made their first call, which is the only call that raises in an outage."""
+        self.check()
+        callers = {each["name"] for each in self._client.client_list() if each["cmd"] == "eval"}
+        return all(str(child.pid) in callers for child in self.children.values())
+
+    def working(self) -> str:
+        """Wait until a living collector holds the lease, and return its mode."""
+        modes = []
+
+        def is_held() -> bool:
+            self.check()
+            owner = self._client.hget(f"flocktime:checkpoint:{{events}}:{self.name}", "owner") or b""
+            modes.extend(mode for mode, child in self.children.items() if owner.endswith(b"-%d" % child.pid))
+            return bool(modes)
+
+        wait_for(f"a collector of {self.name!r} to take over", is_held)
+        return modes[0]
+
+    def replace(self, end: Callable[[ChildProcess], None]) -> None:
+        """End the working collector, and start another."""
+        mode = self.working()
+        end(self.children[mode])
+        self.children[mode].close()
+        self.children[mode] = self._start(mode)
+        wait_for("the new collector", self.is_ready)
+
+    def stall(self) -> None:
+        """Pause the working collector until the standby has taken over."""
+        mode = self.working()
+        self.children[mode].send_signal(signal.SIGSTOP)
+        wait_for("the standby to take over", lambda: self.working() != mode)
+        self.children[mode].send_signal(signal.SIGCONT)
+
+    def close(self) -> None:
+        for child in self.children.values():
+            child.kill()
