@@ -1,0 +1,166 @@
+"""A checkpoint keeps counts exact through restarts, lost replies and outages, and opens only for a matching query."""
+
+from __future__ import annotations
+
+import socket
+import time
+from contextlib import closing
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from decimal import Decimal
+from enum import Enum
+from uuid import UUID
+from zoneinfo import ZoneInfo
+
+import pytest
+import redis
+
+import flocktime.stream as fs
+from flocktime import Clock, Timestamp
+from flocktime.stream.redis import Writer, results
+from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, QUICK, RUNNING_COUNT, fill, wait_for_checkpoint
+from tests.redis_streams.server import connect
+
+
+@dataclass(frozen=True)
+class Tenant:
+    name: str
+
+
+class Plan(Enum):
+    FREE = 1
+
+
+def count_by(key, **folds):
+    return fs.Stream().window(fs.Session(3600), by=lambda _: key, early=fs.Count(1)).agg(n=fs.count(), **folds)
+
+
+def test_the_group_shows_the_lag(client, collect):
+    last = fill(client, 3)
+    collect().reach(3).stop()
+    fill(client, 2)
+    [group] = client.xinfo_groups("events")
+    assert (group["name"], group["last-delivered-id"], group["lag"]) == (b"flocktime:test", last, 2)
+
+
+@pytest.mark.parametrize("request_with", [b"cjson", b"partial_until", b"XTRIM"], ids=["read", "save", "trim"])
+def test_a_lost_reply_repeats_nothing(client, proxy, collect, caplog, request_with):
+    fill(client, 1)
+    collector = collect(RUNNING_COUNT, client=connect(proxy.url), retention=0).reach(1)
+    proxy.lose = request_with
+    fill(client, 2)
+    collector.until(lambda: proxy.lost)
+    fill(client, 1)
+    assert [pane.value["n"] for pane in collector.reach(4).stop().panes] == [1, 2, 3, 4]
+    assert "lost writes" not in caplog.text
+
+
+def test_the_first_call_raises_if_redis_is_down(server, collect):
+    server.kill()
+    with pytest.raises(redis.ConnectionError):
+        collect().join()
+
+
+def test_a_collector_waits_for_the_end_of_an_outage(start_server, collect, caplog):
+    durable = start_server("--appendonly", "yes", "--appendfsync", "always")
+    fill(durable.client, 2)
+    collector = collect(RUNNING_COUNT, client=connect(durable.url)).reach(2)
+    durable.kill()
+    collector.until(lambda: "retrying" in caplog.text)
+    durable.start()
+    fill(durable.client, 2)
+    assert [pane.value["n"] for pane in collector.reach(4).panes] == [1, 2, 3, 4]
+    assert "lost writes" not in caplog.text
+
+
+def test_stop_ends_the_loop_during_an_outage(server, client, collect, caplog):
+    fill(client, 1)
+    collector = collect().reach(1)
+    server.kill()
+    collector.until(lambda: "retrying" in caplog.text).stop()
+
+
+def test_a_collector_resumes_from_the_checkpoint_that_survives_lost_writes(server, client, collect, caplog):
+    query = fs.Stream().window(fs.Session(3600), early=fs.Count(1)).agg(n=fs.sum("n"))
+    collector = collect(query, client=connect(server.url))
+    wait_for_checkpoint(client, fill(client, 3, n=1))
+    client.save()
+    wait_for_checkpoint(client, fill(client, 2, n=10))
+    server.kill()
+    server.start()
+    fill(client, 2, n=100)  # The stream has the same length as before.
+    collector.reach(203)
+    assert "lost writes" in caplog.text
+
+
+def test_both_sides_wait_while_their_server_is_a_replica(client, collect, caplog):
+    fill(client, 1)
+    collector, writer = collect(RUNNING_COUNT).reach(1), Writer(client, "events", clock=Clock())
+    with socket.socket() as unreachable_primary:
+        unreachable_primary.bind(("127.0.0.1", 0))
+        client.replicaof(*unreachable_primary.getsockname())
+        writer.push({})
+        collector.until(lambda: "cannot append" in caplog.text and "cannot use Redis" in caplog.text)
+        client.replicaof("NO", "ONE")
+    assert [pane.value["n"] for pane in collector.reach(2).panes] == [1, 2]
+
+
+def test_a_slow_sink_makes_lasting_progress(client, collect):
+    """The sink fails in the middle of one batch's output. Only unacknowledged and unsaved panes are repeated."""
+    fill(client, 400, start=PAST, step=1000)
+    states = set()
+    with closing(results(COUNT, client, "events", name="test", retention=None)) as panes:
+        while len(states) < 4:
+            unacknowledged = next(panes)
+            states.add(client.hget(CHECKPOINT, "state"))
+            time.sleep(QUICK["SAVE_EVERY_S"])
+    successor = collect()
+    assert successor.until(lambda: successor.panes).panes[0] == unacknowledged
+
+
+@pytest.mark.parametrize("is_standby", [False, True])
+def test_an_incompatible_query_raises(client, collect, is_standby):
+    first = collect(RUNNING_COUNT)
+    wait_for_checkpoint(client, fill(client, 2))
+    if not is_standby:
+        first.stop()
+    with pytest.raises(fs.InvalidState, match="pass another name"):
+        collect(COUNT).join()
+    first.stop()
+    fill(client, 1)
+    collect(RUNNING_COUNT).reach(3)
+
+
+@pytest.mark.parametrize(("field", "value", "remedy"), [("version", 2, "upgrade"), ("state", "x", "redis-cli DEL")])
+def test_an_unreadable_checkpoint_raises(client, collect, field, value, remedy):
+    fill(client, 1)
+    collect().reach(1).stop()
+    client.hset(CHECKPOINT, field, value)
+    with pytest.raises(fs.InvalidState, match=remedy):
+        collect().join()
+
+
+@pytest.mark.parametrize("key", [Tenant("a"), Plan.FREE], ids=repr)
+def test_only_listed_classes_are_saved_and_loaded(client, collect, key):
+    query, remedy = count_by(key), f"{type(key).__name__}.*classes="
+    fill(client, 2)
+    with pytest.raises(fs.InvalidState, match=remedy):
+        collect(query).join()
+    assert not client.hexists(CHECKPOINT, "state")
+    collect(query, classes=[type(key)]).reach(2).stop()
+    with pytest.raises(fs.InvalidState, match=remedy):
+        collect(query).join()
+    fill(client, 1)
+    collect(query, classes=[type(key)]).reach(3)
+
+
+def test_standard_values_and_built_in_folds_need_no_list(client, collect):
+    times = [datetime(2026, 3, 1, tzinfo=zone) for zone in (UTC, ZoneInfo("Europe/Berlin"))]
+    key = (*times, times[0].date(), Decimal("0.5"), UUID(int=1), Timestamp(1), frozenset([1]), b"x")
+    folds = {name: getattr(fs, name)("ms") for name in ("sum", "mean", "min", "max", "first", "last", "collect")}
+    query = count_by(key, p95=fs.quantile("ms", 0.95), kinds=fs.distinct("ms"), size=fs.apply(len, "ms"), **folds)
+    fill(client, 2, ms=0.5)
+    collect(query).reach(2).stop()
+    fill(client, 1, ms=2)
+    [pane] = collect(query).reach(3).panes
+    assert (pane.key, pane.value["collect"]) == (key, [0.5, 0.5, 2])

@@ -1,0 +1,132 @@
+"""A mistake in the setup is reported with its remedy, and the remedy works."""
+
+from __future__ import annotations
+
+import os
+import re
+import shlex
+import subprocess
+from uuid import uuid4
+
+import pytest
+import redis
+import redis.asyncio
+
+import flocktime.stream as fs
+from flocktime import Clock
+from flocktime.stream.redis import Writer, results, results_async
+from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, fill, stored_events, wait_until
+from tests.redis_streams.server import connect
+
+
+def restricted(server, rules):
+    server.client.execute_command("ACL", "SETUSER", "app", "on", ">secret", *rules.split())
+    return connect(server.url, username="app", password="secret")
+
+
+def grant(client, message):
+    rules = re.search(r"ACL SETUSER <user> (.*)", message)[1]
+    client.execute_command("ACL", "SETUSER", "app", *shlex.split(rules))
+
+
+@pytest.mark.skipif(not os.environ.get("OLD_REDIS_SERVER"), reason="OLD_REDIS_SERVER does not name a Redis 6 server")
+def test_redis_6_is_refused_with_the_required_version(start_server, collect, python, monkeypatch):
+    monkeypatch.setattr("tests.redis_streams.server.PROGRAM", os.environ["OLD_REDIS_SERVER"])
+    old = start_server()
+    with pytest.raises(redis.ResponseError, match="Redis 7 or newer"):
+        collect(client=old.client).join()
+    program = (  # This writer never stops retrying, so it needs its own process.
+        "import flocktime, redis; from flocktime.stream.redis import Writer\n"
+        f"Writer(redis.from_url({old.url!r}, socket_timeout=5), 'events', clock=flocktime.Clock()).push({{}})"
+    )
+    assert "Redis 7 or newer" in python("-c", program, stderr=subprocess.PIPE).stderr.readline()
+
+
+@pytest.mark.parametrize("key", ["events", CHECKPOINT])
+def test_a_collector_refuses_a_key_of_another_type(client, collect, key):
+    client.set(key, "mine")
+    with pytest.raises(redis.ResponseError, match="choose another key"):
+        collect().join()
+    assert client.get(key) == b"mine"
+
+
+def test_a_writer_reports_a_key_of_another_type(client, caplog):
+    client.set("events", "mine")
+    writer = Writer(client, "events", clock=Clock())
+    writer.push({})
+    wait_until(lambda: "choose another key" in caplog.text)
+    with pytest.raises(TimeoutError, match="'events' is not a stream"):
+        writer.flush(0)
+    client.delete("events")
+    writer.flush(PATIENCE_S)
+    assert stored_events(client) == [{}]
+
+
+@pytest.mark.parametrize("rules", ["", "~events +@all", "~* +@all -set", "~* +@all -xadd"])
+def test_a_writer_names_sufficient_permissions(server, client, caplog, rules):
+    writer = Writer(restricted(server, rules), "events", clock=Clock())
+    writer.push({})
+    try:
+        wait_until(lambda: "retrying" in caplog.text)
+        grant(client, caplog.text)
+        writer.flush(PATIENCE_S)
+    finally:  # After a failure, the writer would retry and log during all later tests.
+        restricted(server, "reset on >secret ~* +@all")
+        writer.flush(PATIENCE_S)
+    assert stored_events(client) == [{}]
+
+
+@pytest.mark.parametrize("rules", ["", "~events +@all", "~* +@all -xgroup", "~* +@all -xrange", "~* +@all -xtrim"])
+def test_a_collector_names_sufficient_permissions(server, client, collect, rules):
+    fill(client, 3, start=PAST)
+    limited = restricted(server, rules)
+    with pytest.raises(redis.ResponseError) as refused:
+        collect(client=limited, retention=0).join()
+    grant(client, str(refused.value))
+    collect(client=limited, retention=0).reach(3).until(lambda: client.xlen("events") == 0)
+
+
+@pytest.mark.parametrize(("timeout", "warnings"), [(None, 1), (5, 0)])
+@pytest.mark.parametrize("user", ["writer", "collector"])
+def test_a_client_without_a_timeout_gets_one_warning(server, caplog, user, timeout, warnings):
+    client, stream = connect(server.url, socket_timeout=timeout), uuid4().hex
+    for _ in range(2):
+        if user == "writer":
+            Writer(client, stream, clock=Clock())
+        else:
+            results(COUNT, client, stream, name="test", retention=None)
+    assert caplog.text.count("pass socket_timeout=") == warnings
+
+
+def test_the_wrong_kind_of_client_is_refused(server, client):
+    asynchronous = redis.asyncio.Redis.from_url(server.url)
+    with pytest.raises(TypeError, match="pass a synchronous"):
+        Writer(asynchronous, "events", clock=Clock())
+    with pytest.raises(TypeError, match="use results_async"):
+        results(COUNT, asynchronous, "events", name="test", retention=None)
+    with pytest.raises(TypeError, match=r"redis\.asyncio"):
+        results_async(COUNT, client, "events", name="test", retention=None)
+    for wrong in server.url, client.pipeline():
+        with pytest.raises(TypeError, match="from_url"):
+            Writer(wrong, "events", clock=Clock())
+
+
+@pytest.mark.parametrize(
+    ("argument", "value"),
+    [
+        ("query", fs.Stream()),
+        ("stream", ""),
+        ("name", 7),
+        ("retention", -1),
+        ("retention", float("nan")),
+        ("where", "kind"),
+        ("decode", "json"),
+        ("aside", []),
+        ("classes", int),
+        ("stop", True),
+    ],
+)
+def test_a_bad_argument_is_named_before_the_loop_starts(client, argument, value):
+    arguments = {"query": COUNT, "client": client, "stream": "events", "name": "test", "retention": None}
+    with pytest.raises((TypeError, ValueError), match=argument):
+        results(**{**arguments, argument: value})

@@ -1,0 +1,211 @@
+"""A normal shutdown loses no event, and a fork neither repeats events nor waits for a server that is down."""
+
+from __future__ import annotations
+
+import socket
+import subprocess
+from urllib.request import urlopen
+
+import pytest
+
+from tests.redis_streams.collecting import PATIENCE_S, stored_events, wait_until
+
+#: More than one batch.
+EVENTS = 600
+
+#: ``work`` pauses Redis, so its events are still buffered when the process begins to exit.
+SERVICE = f"""
+import os
+from flocktime import Clock
+from flocktime.stream.redis import Writer
+from tests.redis_streams.server import connect
+
+client = connect(os.environ["REDIS_URL"])
+writer = Writer(client, "events", clock=Clock())
+
+def work(job, pause_ms=200):
+    client.client_pause(pause_ms, all=False)
+    for n in range({EVENTS}):
+        writer.push(dict(job=job, n=n))
+"""
+
+WSGI = """
+work("import", 0)
+
+def app(environ, start_response):
+    work(environ["PATH_INFO"], 400)
+    start_response("200 OK", [("Content-Length", "0")])
+    return []
+"""
+
+ASGI = """
+import asyncio, contextlib, fastapi
+
+@contextlib.asynccontextmanager
+async def lifespan(app):
+    yield
+    await asyncio.to_thread(writer.flush)
+
+app = fastapi.FastAPI(lifespan=lifespan)
+
+@app.get("/a")
+async def handle():
+    work("/a", 600)
+"""
+
+CELERY = """
+import pathlib, sys, celery
+
+app = celery.Celery(broker=sys.argv[1])
+
+@app.task
+def task():
+    work("task", 3000)  # Celery itself takes up to 2 s to end a worker.
+    pathlib.Path("done").touch()
+
+work("import", 0)
+task.delay()
+app.worker_main(["worker", "--concurrency=1", "--without-mingle", "--without-gossip"])
+"""
+
+MULTIPROCESSING = """
+import multiprocessing, sys
+
+if sys.argv[2] == "at import":
+    writer.push({})
+
+if __name__ == "__main__":
+    child = multiprocessing.get_context(sys.argv[1]).Process(target=work, args=["child"])
+    child.start()
+    child.join()
+    work("parent", 50)
+"""
+
+POOL = """
+import multiprocessing
+
+def task():
+    work("task")
+    writer.flush()
+
+with multiprocessing.get_context("fork").Pool(1) as pool:
+    pool.apply(task)
+"""
+
+DAEMON = """
+work("parent", 0)
+if os.fork():
+    os._exit(0)
+work("child")
+"""
+
+FORKS = """
+import sys
+writer.push({"process": "parent"})
+sys.stdin.readline()
+for _ in range(int(sys.argv[1])):
+    if not os.fork():
+        os._exit(0)
+    os.wait()
+open("done", "w").close()
+writer.flush(60)
+"""
+
+
+@pytest.fixture
+def service(tmp_path):
+    """Writes ``service.py`` to the working directory of the processes."""
+    return lambda code: (tmp_path / "service.py").write_text(SERVICE + code)
+
+
+@pytest.fixture
+def listener():
+    with socket.create_server(("127.0.0.1", 0)) as bound:
+        yield bound
+
+
+def get(listener, path):
+    urlopen(f"http://127.0.0.1:{listener.getsockname()[1]}{path}", timeout=PATIENCE_S).close()
+
+
+def assert_complete(client, *jobs):
+    events = stored_events(client)
+    for job in jobs:
+        assert [event["n"] for event in events if event.get("job") == job] == list(range(EVENTS)), job
+
+
+@pytest.mark.parametrize("worker", ["sync", "gthread", "gevent"])
+def test_preloaded_gunicorn_workers_lose_nothing(client, python, service, listener, worker):
+    """The first worker is recycled, and the second worker is terminated."""
+    service(WSGI)
+    options = "--preload", "--max-requests=2", f"--worker-class={worker}", f"--bind=fd://{listener.fileno()}"
+    process = python("-m", "gunicorn", *options, "service:app", pass_fds=[listener.fileno()], stderr=subprocess.PIPE)
+    boots = (line for line in process.stderr if "Booting worker" in line)
+    for paths in ["/a", "/b"], ["/c"]:
+        next(boots)
+        for path in paths:
+            get(listener, path)
+    process.terminate()
+    assert process.wait(PATIENCE_S) == 0
+    assert_complete(client, "import", "/a", "/b", "/c")
+
+
+def test_uvicorn_loses_nothing_with_a_flush_in_its_lifespan(client, python, service, listener):
+    service(ASGI)
+    process = python("-m", "uvicorn", "--fd", listener.fileno(), "service:app", pass_fds=[listener.fileno()])
+    get(listener, "/a")
+    process.terminate()
+    process.wait(PATIENCE_S)
+    assert_complete(client, "/a")
+
+
+def test_a_celery_worker_loses_nothing(client, python, service, start_server, tmp_path):
+    service(CELERY)
+    process = python("service.py", start_server().url)
+    wait_until(lambda: (tmp_path / "done").exists() or process.poll() is not None)
+    process.terminate()
+    assert process.wait(PATIENCE_S) == 0
+    assert_complete(client, "import", "task")
+
+
+@pytest.mark.parametrize(
+    ("method", "first_push"),
+    [("fork", "at import"), ("spawn", "in the child"), ("spawn", "at import"), ("forkserver", "at import")],
+)
+def test_multiprocessing_loses_nothing(client, python, service, method, first_push):
+    service(MULTIPROCESSING)
+    assert python("service.py", method, first_push).wait(PATIENCE_S) == 0
+    assert_complete(client, "parent", "child")
+
+
+def test_a_pool_loses_nothing_with_a_flush_in_its_tasks(client, python, service):
+    """The end of its ``with`` block terminates the workers with a signal."""
+    service(POOL)
+    assert python("service.py").wait(PATIENCE_S) == 0
+    assert_complete(client, "task")
+
+
+def test_a_daemon_loses_nothing_that_its_parent_pushed(client, python, service):
+    service(DAEMON)
+    python("service.py", stdout=subprocess.PIPE).communicate(timeout=PATIENCE_S)
+    assert_complete(client, "parent", "child")
+
+
+def test_forks_do_not_wait_for_a_server_that_is_down(server, python, service, tmp_path):
+    """If each fork waited for its second, the forks would outlast the test's patience."""
+    service(FORKS)
+    server.kill()
+    process = python("service.py", PATIENCE_S + 5, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert "retrying" in process.stderr.readline()
+    process.stdin.close()
+    wait_until((tmp_path / "done").exists)
+    server.start()
+    assert process.wait(PATIENCE_S) == 0
+    assert stored_events(server.client) == [{"process": "parent"}]
+
+
+def test_an_exit_during_an_outage_ends_and_logs_the_loss(server, python, service):
+    service("writer.push({})")
+    server.kill()
+    _, log = python("service.py", stderr=subprocess.PIPE).communicate(timeout=PATIENCE_S)
+    assert log.count("events may be lost") == 1
