@@ -45,7 +45,7 @@ def draw(curves: Curves, path: Path) -> None:
             axes.minorticks_off()
             axes.grid(axis="y", color="0.92", lw=0.6)
             axes.set_xlabel("true time, s")
-        panels[0].set_ylabel("error of timestamps")
+        panels[0].set_ylabel("timestamp error of healthy hosts")
         handles, labels = panels[0].get_legend_handles_labels()
         figure.legend(handles, labels, loc="outside lower center", ncols=len(CONTESTANTS), frameon=False)
         figure.savefig(path, metadata={"Date": None})

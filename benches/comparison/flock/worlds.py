@@ -30,7 +30,7 @@ class World:
 
 CONTESTANTS: Final = (
     Contestant("system clocks as they are", {"steer": False}, "#8a8a8a"),
-    Contestant("plain HLC: the latest wins", {"steer": False, "max_drift_ms": _UNLIMITED_MS}, "#e0a030"),
+    Contestant("HLC without a drift limit", {"steer": False, "max_drift_ms": _UNLIMITED_MS}, "#e0a030"),
     Contestant(
         "plain averaging of all neighbours",
         # Accepts all samples and does not correct rates.
@@ -40,7 +40,7 @@ CONTESTANTS: Final = (
     Contestant("the flock", {}, "#1f6f8b"),
 )
 
-QUIET: Final = World("quiet", ())
+QUIET: Final = World("no faults", ())
 
 
 def _world(name: str, members: int, kind: dict[str, Any]) -> World:
