@@ -33,9 +33,18 @@ WSGI = """
 work("import", 0)
 
 def app(environ, start_response):
-    work(environ["PATH_INFO"], 400)
+    work(environ["PATH_INFO"], 0)
     start_response("200 OK", [("Content-Length", "0")])
     return []
+"""
+
+GUNICORN_CONFIGURATION = """
+import os
+
+def worker_exit(server, worker):
+    if worker.pid == os.getpid():
+        import service
+        service.work(f"exit {worker.age}")
 """
 
 ASGI = """
@@ -54,14 +63,18 @@ async def handle():
 """
 
 CELERY = """
-import pathlib, sys, celery
+import pathlib, celery.signals
 
-app = celery.Celery(broker=sys.argv[1])
+app = celery.Celery(broker="memory://")
 
 @app.task
 def task():
-    work("task", 3000)  # Celery itself takes up to 2 s to end a worker.
+    work("task", 0)
     pathlib.Path("done").touch()
+
+@celery.signals.worker_process_shutdown.connect
+def last_work(**_):
+    work("shutdown", 1500)  # The worker exits 1 s after this signal.
 
 work("import", 0)
 task.delay()
@@ -135,9 +148,10 @@ def assert_complete(client, *jobs):
 
 
 @pytest.mark.parametrize("worker", ["sync", "gthread", "gevent"])
-def test_preloaded_gunicorn_workers_lose_nothing(client, python, service, listener, worker):
+def test_preloaded_gunicorn_workers_lose_nothing(client, python, service, listener, tmp_path, *, worker):
     """The first worker is recycled, and the second worker is terminated."""
     service(WSGI)
+    (tmp_path / "gunicorn.conf.py").write_text(GUNICORN_CONFIGURATION)
     options = "--preload", "--max-requests=2", f"--worker-class={worker}", f"--bind=fd://{listener.fileno()}"
     process = python("-m", "gunicorn", *options, "service:app", pass_fds=[listener.fileno()], stderr=subprocess.PIPE)
     boots = (line for line in process.stderr if "Booting worker" in line)
@@ -147,7 +161,7 @@ def test_preloaded_gunicorn_workers_lose_nothing(client, python, service, listen
             get(listener, path)
     process.terminate()
     assert process.wait(PATIENCE_S) == 0
-    assert_complete(client, "import", "/a", "/b", "/c")
+    assert_complete(client, "import", "/a", "/b", "/c", "exit 1", "exit 2")
 
 
 def test_uvicorn_loses_nothing_with_a_flush_in_its_lifespan(client, python, service, listener):
@@ -159,13 +173,13 @@ def test_uvicorn_loses_nothing_with_a_flush_in_its_lifespan(client, python, serv
     assert_complete(client, "/a")
 
 
-def test_a_celery_worker_loses_nothing(client, python, service, start_server, tmp_path):
+def test_a_celery_worker_loses_nothing(client, python, service, tmp_path):
     service(CELERY)
-    process = python("service.py", start_server().url)
+    process = python("service.py")
     wait_until(lambda: (tmp_path / "done").exists() or process.poll() is not None)
     process.terminate()
     assert process.wait(PATIENCE_S) == 0
-    assert_complete(client, "import", "task")
+    assert_complete(client, "import", "task", "shutdown")
 
 
 @pytest.mark.parametrize(
