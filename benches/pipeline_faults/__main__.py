@@ -1,6 +1,6 @@
 """The Redis pipeline under kills, terminations and lost replies: each acknowledged event is counted once.
 
-Takes 6 min. Needs redis-server 7, the packages redis, gunicorn and gevent.
+Takes 9 min. Needs redis-server 7, the packages redis, gunicorn and gevent.
 """
 
 from __future__ import annotations
