@@ -36,14 +36,14 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
 
 
 @pytest.fixture
-def start(tmp_path: Path) -> Iterator[Callable[[Settings], Job]]:
-    """Starts ``job.py``. What still runs at the end of a test is killed."""
+def start(tmp_path: Path) -> Iterator[Callable[..., Job]]:
+    """Starts ``job.py``, or another module of this folder. What still runs at the end of a test is killed."""
     jobs = []
 
-    def start(settings: Settings) -> Job:
+    def start(settings: Settings, module: str = "job") -> Job:
         output = tmp_path / f"job{len(jobs)}"
         with output.open("w") as file:
-            command = [sys.executable, "-P", "-m", "tests.kafka.job", json.dumps(asdict(settings))]
+            command = [sys.executable, "-P", "-m", f"tests.kafka.{module}", json.dumps(asdict(settings))]
             jobs.append(subprocess.Popen(command, env=environment(), stdout=file, stderr=file))
         return jobs[-1], output.read_text
 

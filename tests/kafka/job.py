@@ -32,6 +32,7 @@ class Settings:
     table: str
     config: dict[str, Any]
     size: float = 10
+    gap: float = 0  # If it is set, the windows are sessions, and only their final panes are stored.
     max_delay: float = 2
     max_lead: float = 5
     lateness: float = 0
@@ -42,7 +43,8 @@ class Settings:
     def query(self, arrival: str | None = None) -> fs.Query:
         """The query; with a column of arrivals for comparisons."""
         stream = fs.Stream(time="at", arrival=arrival, unit="ms", max_delay=self.max_delay, max_lead=self.max_lead)
-        windowed = stream.window(fs.Tumbling(self.size), by="key", lateness=self.lateness)
+        window = fs.Session(self.gap) if self.gap else fs.Tumbling(self.size)
+        windowed = stream.window(window, by="key", lateness=self.lateness)
         return windowed.agg(n=fs.count(), total=fs.sum("value"))
 
 
@@ -66,7 +68,8 @@ def main(settings: Settings) -> None:
         for partition, panes in results(settings.query(), settings.config, settings.topic, decode=decode, aside=aside):
             if random.random() < settings.fails:
                 raise ConnectionError("the database is away")
-            rows = [(p.key, p.start, partition, p.index, p.kind, p.value["n"], p.value["total"]) for p in panes]
+            stored = [pane for pane in panes if not settings.gap or pane.kind != "early"]
+            rows = [(p.key, p.start, partition, p.index, p.kind, p.value["n"], p.value["total"]) for p in stored]
             with database.transaction(), database.cursor() as cursor:
                 cursor.executemany(upsert, rows)
 

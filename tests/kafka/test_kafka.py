@@ -60,12 +60,17 @@ def rows(settings: Settings) -> Rows:
 
 
 def truth(settings: Settings, events: list[Event]) -> Rows:
-    """What ``query.sql()`` finds in the log of each partition."""
+    """What ``query.sql()`` finds in the log of each partition. For sessions, the closed windows of ``query.run()``."""
     logs, clocks, found = defaultdict(list), defaultdict[int, int](int), Rows()
     for partition, record, ms in events:
         clocks[partition] = max(clocks[partition], ms)
         logs[partition].append({**record, "received": clocks[partition]})
     for partition, log in logs.items():
+        if settings.gap:
+            for pane in settings.query("received").run(log, aside=lambda _: None):
+                if pane.end + settings.max_delay * 1000 <= clocks[partition]:
+                    found[pane.key, pane.start, partition] = pane.value["n"], pane.value["total"]
+            continue
         records = pd.DataFrame(log)  # noqa: F841  # the statement names it
         for key, start, n, total in duckdb.sql(settings.query("received").sql()).fetchall():
             found[key, start, partition] = n, int(total)
@@ -93,6 +98,16 @@ def a_log(count: int, ms: int, partitions: int = 1, every: int = 500) -> list[Ev
         Event(i % partitions, {"key": f"k{i % 3}", "at": ms + i * every, "value": i}, ms + i * every)
         for i in range(count)
     ]
+
+
+def visits(count: int, ms: int, partitions: int = 1) -> list[Event]:
+    """Events every 100 ms. Each of seven keys is active for 7 s and then replaced, so that sessions always overlap."""
+    events = []
+    for i in range(count):
+        slot, at = i % 7, ms + i * 100
+        visit = (i + 10 * slot) // 70
+        events.append(Event(slot % partitions, {"key": f"k{slot}-{visit % 2}", "at": at, "value": i}, at))
+    return events
 
 
 def now() -> int:
@@ -355,10 +370,12 @@ def test_metrics(broker: Broker, settings: Settings) -> None:
     assert lag == replay == 12_000 - (position or 0)
 
 
-def test_leaders_change(settings: Settings, start: Start, tmp_path: Path, campaign: bool) -> None:
+@pytest.mark.parametrize("gap", [0, 2], ids=["tumbling", "sessions"])
+def test_leaders_change(gap: float, settings: Settings, start: Start, tmp_path: Path, campaign: bool) -> None:
     """Of three brokers, a leader is killed and started again while two members work: both go on, and no window is wrong."""
     if not campaign:
         pytest.skip("three brokers take long to start")
+    settings.gap = gap
     del settings.config["group.instance.id"]
     with started(tmp_path, os.environ["KAFKA_JARS"], replicas=3) as cluster:
         settings.config["bootstrap.servers"] = cluster.address
@@ -371,7 +388,10 @@ def test_leaders_change(settings: Settings, start: Start, tmp_path: Path, campai
                 change()
                 if len(jobs) < 2 and events:
                     jobs.append(start(settings))  # it gets its partitions while another broker takes over
-                batch = a_log(2000, ms + len(events) * 20, partitions=6, every=20)
+                if gap:
+                    batch = visits(2000, ms + len(events) * 100, partitions=6)
+                else:
+                    batch = a_log(2000, ms + len(events) * 20, partitions=6, every=20)
                 cluster.send(settings.topic, batch)
                 events += batch
             until(cluster.is_ready, cluster.log)
@@ -451,9 +471,11 @@ def test_positions_beyond_the_log(broker: Broker, settings: Settings, start: Sta
     until(lambda: _committed(broker, settings) == 100, output)
 
 
-@pytest.mark.parametrize("protocol", ["classic", "consumer"])
+@pytest.mark.parametrize(
+    ("protocol", "gap"), [("classic", 0), ("consumer", 0), ("classic", 0.5)], ids=["classic", "consumer", "sessions"]
+)
 def test_kills_and_freezes(
-    protocol: str, broker: Broker, settings: Settings, start: Start, rng: Random, campaign: bool
+    protocol: str, gap: float, broker: Broker, settings: Settings, start: Start, rng: Random, campaign: bool
 ) -> None:
     """Three members are killed, frozen until others have their partitions, and refused by the database: no window is wrong.
     No member ends for another reason, although the client calls back all the time.
@@ -462,6 +484,8 @@ def test_kills_and_freezes(
     """
     broker.create(settings.topic, 6)
     settings.lateness, settings.fails, settings.has_callbacks = 5, 0.02, True
+    if gap:
+        settings.gap, settings.lateness = gap, 0
     del settings.config["group.instance.id"]
     if protocol == "consumer":
         del settings.config["session.timeout.ms"], settings.config["heartbeat.interval.ms"]
@@ -504,6 +528,10 @@ def test_kills_and_freezes(
         until(lambda before=before: has_caught_up() or rows(settings) != before)  # the others go on
     for job, _ in frozen:
         job.send_signal(signal.SIGCONT)
+    if gap:
+        closing = a_log(6, clock + 10_000, partitions=6)
+        broker.send(settings.topic, closing)
+        events += closing
     until(has_caught_up)
     print(f"The group has read all {len(events)} messages.")
     await_truth(settings, events, has_caught_up)
