@@ -82,6 +82,13 @@ def test_a_service_and_a_collector_take_at_most_ten_lines():
     assert len([line for line in lines if line and not line.startswith(("#", "import ", "from "))]) <= 10
 
 
+def test_the_query_on_kafka_differs_only_in_lateness():
+    """The guide promises this single difference."""
+    lines = source(GUIDE, "# collector.py\n", (", lateness=300", "")).splitlines()
+    stream, paths = (line for line in lines if "fs." in line)
+    assert f"{stream}\n{paths}\n" in source(GUIDE, "# kafka_collector.py\n")
+
+
 def test_the_first_programs_store_a_path(python, server, sink):
     """The script needs no flush, and the query's group shows the lag."""
     script = "from service import record; record(7, 'placed'); record(7, 'paid')"
