@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import os
 import time
 from collections.abc import Callable, Iterable
 from functools import partial
@@ -25,12 +24,6 @@ from tests.kafka.broker import Broker, Event, until
 BEGINNING = (int(time.time()) // 3600 - 12) * 3_600_000
 MINUTES = fs.Stream(time="at", unit="ms", max_delay=30).window(fs.Tumbling(60), by="pump", lateness=15).agg(**FOLDS)
 NewTrial = Callable[..., Trial]
-
-
-@pytest.fixture
-def connector() -> Path:
-    """Flink's Kafka connector, which ``./check flink`` downloads."""
-    return Path(os.environ["FLINK_KAFKA_JAR"])
 
 
 @pytest.fixture
