@@ -1,6 +1,6 @@
-"""Stream windows over a Kafka topic, beside a plain loop that decodes and counts.
+"""Stream windows over a Kafka topic, beside a plain loop that decodes and counts, and sessions beside tumbling windows.
 
-Takes 5 min. Needs Java 17 and the folder ``KAFKA_JARS``: ./check kafka installs it as .check/kafka.
+Takes 15 min. Needs Java 17 and the folder ``KAFKA_JARS``: ./check kafka installs it as .check/kafka.
 """
 
 from __future__ import annotations
@@ -10,6 +10,7 @@ import os
 import sys
 import time
 from collections import defaultdict
+from functools import partial
 from pathlib import Path
 from random import Random
 from statistics import median
@@ -25,9 +26,16 @@ from tests.campaigns.common.processes import HarnessError
 import flocktime.stream as fs
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Sequence
+    from collections.abc import Callable, Iterator, Sequence
+
+    from tests.kafka.broker import Event
 
 TOPIC = "readings"
+START_MS = 1_700_000_000_000
+#: The topics for sessions, with the number of users that are active at a time.
+USERS = {"visits": 2_000, "crowd": 20_000}
+#: Each user sends so many events on average, one per second.
+VISIT = 10
 
 
 def plain(address: str, records: int) -> int:
@@ -47,18 +55,31 @@ def plain(address: str, records: int) -> int:
     return sum(counts.values())
 
 
-def windows(address: str, _: int) -> int:
+def windows(window: fs.Tumbling | fs.Session, topic: str, address: str, _: int) -> int:
     """Count them with ``results``."""
     from flocktime.stream.kafka import results
 
     stream = fs.Stream(time="at", unit="ms", max_delay=5)
-    query = stream.window(fs.Tumbling(10), by="key").agg(n=fs.count())
+    query = stream.window(window, by="key").agg(n=fs.count())
     counts = dict[tuple[str, int], int]()
-    for _, panes in results(query, {"bootstrap.servers": address, "group.id": str(uuid4())}, TOPIC):
+    for _, panes in results(query, {"bootstrap.servers": address, "group.id": str(uuid4())}, topic):
         counts |= {(pane.key, pane.start): pane.value["n"] for pane in panes}
         if panes[-1].kind == "early":  # the end of the log
             break
     return sum(counts.values())
+
+
+def visits(rng: Random, users: int, records: int) -> Iterator[Event]:
+    """Yield the events of users who each leave after a visit. Open sessions are proportional to ``users``."""
+    from tests.kafka.broker import Event
+
+    for number in range(records):
+        clock, slot = START_MS + number * 1_000 // users, rng.randrange(users)
+        visit = (number // users + slot) // VISIT
+        record = {"key": f"k{slot}-{visit}", "at": clock - rng.randrange(2_000), "value": rng.randrange(100)}
+        if number == records - 1:  # The last event closes all other windows, so that only one pane is early.
+            record["at"] = clock = clock + 60_000
+        yield Event(0, record, clock)
 
 
 def processor_time(count: Callable[[str, int], int], address: str, records: int) -> float:
@@ -66,18 +87,18 @@ def processor_time(count: Callable[[str, int], int], address: str, records: int)
     start = time.process_time()
     found = count(address, records)
     if found != records:
-        raise HarnessError(f"{count.__name__} counted {found} of {records} records")
+        raise HarnessError(f"{count} counted {found} of {records} records")
     return time.process_time() - start
 
 
 def speed(*, records: int, turns: int, seed: int) -> Table:
-    """Read the same topic with both in turns."""
+    """Run all loops in turns, and compare the times of each turn."""
     if not (jars := os.environ.get("KAFKA_JARS")):
         raise HarnessError("KAFKA_JARS is not set: run ./check kafka, and set it to .check/kafka")
     from tests.kafka.broker import Event, started
 
     table = Table("kafka", "stream windows over Kafka", {"records": records, "turns": turns, "seed": seed})
-    rng, clock = Random(seed), 1_700_000_000_000
+    rng, clock = Random(seed), START_MS
     with TemporaryDirectory() as folder, started(Path(folder), jars) as broker:
         broker.create(TOPIC, retention_ms="-1")
         events = []
@@ -90,9 +111,28 @@ def speed(*, records: int, turns: int, seed: int) -> Table:
             }
             events.append(Event(0, record, clock))
         broker.send(TOPIC, events)
-        times = [[processor_time(each, broker.address, records) for each in (plain, windows)] for _ in range(turns)]
-    table.add("processor time, of the plain loop", median(b / a for a, b in times), most=1.1)
-    table.add("processor time", median(b for _, b in times) / records * 1e6, "us")
+        for topic, users in USERS.items():
+            broker.create(topic, retention_ms="-1")
+            broker.send(topic, visits(rng, users, records))
+        loops: dict[str, Callable[[str, int], int]] = {
+            "plain": plain,
+            "tumbling": partial(windows, fs.Tumbling(10), TOPIC),
+            "tumbling visits": partial(windows, fs.Tumbling(10), "visits"),
+            "sessions": partial(windows, fs.Session(5), "visits"),
+            "more sessions": partial(windows, fs.Session(5), "crowd"),
+        }
+        times = [
+            {name: processor_time(loop, broker.address, records) for name, loop in loops.items()} for _ in range(turns)
+        ]
+
+    def ratio(name: str, base: str) -> float:
+        return median(turn[name] / turn[base] for turn in times)
+
+    table.add("processor time, of the plain loop", ratio("tumbling", "plain"), most=1.1)
+    table.add("processor time", median(turn["tumbling"] for turn in times) / records * 1e6, "us")
+    table.add("sessions, of tumbling windows", ratio("sessions", "tumbling visits"), most=1.6)
+    table.add("ten times the open sessions", ratio("more sessions", "sessions"), most=1.5)
+    table.add("processor time of sessions", median(turn["sessions"] for turn in times) / records * 1e6, "us")
     return table
 
 
