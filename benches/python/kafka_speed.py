@@ -34,8 +34,6 @@ TOPIC = "readings"
 START_MS = 1_700_000_000_000
 #: The topics for sessions, with the number of users that are active at a time.
 USERS = {"visits": 2_000, "crowd": 20_000}
-#: Each user sends so many events on average, one per second.
-VISIT = 10
 
 
 def plain(address: str, records: int) -> int:
@@ -69,13 +67,13 @@ def windows(window: fs.Tumbling | fs.Session, topic: str, address: str, _: int) 
     return sum(counts.values())
 
 
-def visits(rng: Random, users: int, records: int) -> Iterator[Event]:
-    """Yield the events of users who each leave after a visit. Open sessions are proportional to ``users``."""
+def visits(rng: Random, users: int, records: int, length: int) -> Iterator[Event]:
+    """Yield the events of users who each send about ``length`` events, one per second."""
     from tests.kafka.broker import Event
 
     for number in range(records):
         clock, slot = START_MS + number * 1_000 // users, rng.randrange(users)
-        visit = (number // users + slot) // VISIT
+        visit = (number // users + slot) // length
         record = {"key": f"k{slot}-{visit}", "at": clock - rng.randrange(2_000), "value": rng.randrange(100)}
         if number == records - 1:  # The last event closes all other windows, so that only one pane is early.
             record["at"] = clock = clock + 60_000
@@ -91,13 +89,15 @@ def processor_time(count: Callable[[str, int], int], address: str, records: int)
     return time.process_time() - start
 
 
-def speed(*, records: int, turns: int, seed: int) -> Table:
+def speed(*, records: int, turns: int, seed: int, visit: int) -> Table:
     """Run all loops in turns, and compare the times of each turn."""
     if not (jars := os.environ.get("KAFKA_JARS")):
         raise HarnessError("KAFKA_JARS is not set: run ./check kafka, and set it to .check/kafka")
     from tests.kafka.broker import Event, started
 
-    table = Table("kafka", "stream windows over Kafka", {"records": records, "turns": turns, "seed": seed})
+    table = Table(
+        "kafka", "stream windows over Kafka", {"records": records, "turns": turns, "seed": seed, "visit": visit}
+    )
     rng, clock = Random(seed), START_MS
     with TemporaryDirectory() as folder, started(Path(folder), jars) as broker:
         broker.create(TOPIC, retention_ms="-1")
@@ -113,7 +113,7 @@ def speed(*, records: int, turns: int, seed: int) -> Table:
         broker.send(TOPIC, events)
         for topic, users in USERS.items():
             broker.create(topic, retention_ms="-1")
-            broker.send(topic, visits(rng, users, records))
+            broker.send(topic, visits(rng, users, records, visit))
         loops: dict[str, Callable[[str, int], int]] = {
             "plain": plain,
             "tumbling": partial(windows, fs.Tumbling(10), TOPIC),
@@ -138,7 +138,7 @@ def speed(*, records: int, turns: int, seed: int) -> Table:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Measure and print all bars. Returns the exit code."""
-    return run("kafka_speed", __doc__, speed, arguments, records=1_000_000, turns=7, seed=1)
+    return run("kafka_speed", __doc__, speed, arguments, records=1_000_000, turns=7, seed=1, visit=10)
 
 
 if __name__ == "__main__":

@@ -8,6 +8,7 @@ from flocktime._common.log import logger
 from flocktime.stream.kafka._partition import horizon
 from flocktime.stream.kafka._topic import Topic
 from flocktime.stream.query import Query
+from flocktime.stream.windows import Session
 
 _DAY_MS: Final = 86_400_000
 
@@ -32,7 +33,9 @@ def check_settings(topic: Topic, query: Query) -> None:
     tool = f"kafka-configs.sh --bootstrap-server {topic.servers} --alter --topic {topic.name} --add-config"
     needed_ms, kept_ms = horizon(query)[0], int(settings.get("retention.ms", -1))
     if 0 <= kept_ms < needed_ms:
-        needed = f"{needed_ms / 1000} s{' plus your longest session' if hasattr(query.windowed.window, 'gap') else ''}"
+        needed = (
+            f"{needed_ms / 1000} s{' plus your longest session' if isinstance(query.windowed.window, Session) else ''}"
+        )
         why = f"keeps messages for {kept_ms / 1000} s, but a restart needs the last {needed}. To add a spare day, run"
         logger("flocktime.stream").warning("%s %s: %s retention.ms=%s", topic.name, why, tool, needed_ms + _DAY_MS)
     max_delay_s: Any = query.windowed.stream.max_delay or 0
