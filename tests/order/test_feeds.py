@@ -27,8 +27,8 @@ def test_a_half_full_buffer_wakes_the_consumer(merge, monkeypatch) -> None:
     waking = Feeds.waking
 
     @contextmanager
-    def observed(feeds, wake):
-        with waking(feeds, wake) as is_ready:
+    def observed(feeds, wake, **options):
+        with waking(feeds, wake, **options) as is_ready:
             if not is_ready:
                 asleep.set()
             yield is_ready
