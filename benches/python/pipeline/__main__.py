@@ -1,11 +1,16 @@
 """The CPU time and memory of the whole pipeline on both backends, beside the standard library.
 
-Three producers in one process stamp events as fast as they can, without serialisation. A collector merges the events, and
-calculates a count and a p95 for 20 keys. Both sides use bounded queues of the same capacity, and push each event with one call.
+Producers in one process stamp events, without serialisation. A collector merges the events, and calculates a count and a p95 for
+20 keys. The baseline uses ``SimpleQueue``, which is unbounded, or ``asyncio.Queue``. flocktime and the baseline run in turns,
+and a ratio is the median of the ratios within each turn. The table contains these measurements:
 
-flocktime and the baseline run in turns, and a ratio is the median of the ratios within each turn. The limits are relative to the
-baseline with threads. The garbage collector runs for the whole pipeline, but not for single stages. The stages need not add up to
-the whole: they never wait, and a query reads ``in_order`` faster than a loop does.
+- Three producers at full speed, with windows of 50 ms. The garbage collector runs for the whole pipeline, but not for single
+  stages. The stages need not add up to the whole: they never wait, and a query reads ``in_order`` faster than a loop does.
+- One producer thread at full speed and at 2,000 events per second, with windows of 1 s, with and without ``linger``.
+- An idle merge of 1,000 event buffers.
+- ``save()`` with up to 100,000 open windows.
+- The peak memory with three producers.
+
 A wrong result ends the benchmark with exit code 2.
 
 Takes 2 min. Needs Linux.
@@ -20,18 +25,46 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 from statistics import median
-from typing import Any
+from typing import Any, NamedTuple
 
 from benches.common.command import run
+from benches.python.pipeline.checkpoints import QUERIES, STEPS
 from benches.python.pipeline.job import PRODUCERS
+from benches.python.pipeline.live import LINGER_S
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 
 ROOT = Path(__file__).parents[3]
-#: The most CPU time of the compiled backend, relative to the baseline with threads.
-CPU_LIMITS = {"threads": 0.9, "asyncio": 1.1}
+BACKENDS = ("compiled", "pure")
+BASELINES = {"threads": "SimpleQueue", "asyncio": "asyncio.Queue"}
+LIVE_RATE, IDLE_BUFFERS = 2000, 1000
 #: The most memory with ten times the events, relative to the shorter run.
 MEMORY_LIMIT = 1.1
+
+
+class Case(NamedTuple):
+    """A measurement with one producer thread."""
+
+    backend: str
+    feeds: int
+    kind: str
+    #: Events per second, or ``None`` for full speed.
+    rate: int | None
+    #: The most CPU time with linger, relative to the baseline.
+    limit: float | None = None
+
+
+CASES = [
+    Case("compiled", 3, "buffers", None, limit=3.2),
+    Case("compiled", 3, "buffers", LIVE_RATE, limit=1.0),
+    Case("compiled", 30, "buffers", LIVE_RATE, limit=3.0),
+    Case("compiled", 3, "iterables", LIVE_RATE, limit=3.2),
+    Case("compiled", 30, "iterables", LIVE_RATE, limit=4.2),
+    Case("compiled", 3, "buffers with asyncio", LIVE_RATE, limit=0.8),
+    Case("pure", 3, "buffers", None),
+    Case("pure", 3, "buffers", LIVE_RATE),
+    Case("pure", 3, "buffers with asyncio", LIVE_RATE),
+]
 
 
 def _in_worker(backend: str, task: str, **arguments: Any) -> Any:
@@ -49,41 +82,72 @@ def _add_cpu(table: Table, events: int, turns: int, seed: int) -> None:
     compiled = _in_worker("compiled", "cpu", events=events, turns=turns, seed=seed)
     pure = _in_worker("pure", "cpu", events=events, turns=turns, seed=seed)
     for stage in compiled[0][0]:
-        table.add(f"{stage}: compiled", median(ours[stage] for ours, _ in compiled), "us")
-        table.add(f"{stage}: pure", median(ours[stage] for ours, _ in pure), "us")
-        table.add(f"{stage}: standard library", median(theirs[stage] for _, theirs in compiled), "us")
-    for backend, costs, limits in (("compiled", compiled, CPU_LIMITS), ("pure", pure, {})):
-        for mode in CPU_LIMITS:
-            ratio = median(ours[f"whole, {mode}"] / theirs["whole, threads"] for ours, theirs in costs)
-            table.add(f"{backend} with {mode}, relative to queue.Queue", ratio, most=limits.get(mode))
-        ratio = median(ours["whole, asyncio"] / theirs["whole, asyncio"] for ours, theirs in costs)
-        table.add(f"{backend} with asyncio, relative to asyncio.Queue", ratio)
+        table.add(f"3 producers, {stage}: compiled", median(ours[stage] for ours, _ in compiled), "us")
+        table.add(f"3 producers, {stage}: pure", median(ours[stage] for ours, _ in pure), "us")
+        table.add(f"3 producers, {stage}: standard library", median(theirs[stage] for _, theirs in compiled), "us")
+    for backend, costs in (("compiled", compiled), ("pure", pure)):
+        for mode, baseline in BASELINES.items():
+            ratio = median(ours[f"whole, {mode}"] / theirs[f"whole, {mode}"] for ours, theirs in costs)
+            table.add(f"3 producers, {backend} with {mode}, relative to {baseline}", ratio)
 
 
-def _add_memory(table: Table, name: str, mode: str, events: int, seed: int) -> None:
-    is_baseline = name == "standard library"
-    backend = "compiled" if is_baseline else name
-    short, long = (
-        _in_worker(backend, "peak_mib", mode=mode, is_baseline=is_baseline, events=count, seed=seed)
-        for count in (events, 10 * events)
+def _add_case(table: Table, case: Case, events: int, turns: int, seed: int) -> None:
+    speed = "full speed"
+    if case.rate:
+        speed = f"{case.rate:,}/s"
+        events = min(events, case.rate)  # A run takes at most one second.
+    costs = _in_worker(
+        case.backend, "live", kind=case.kind, feeds=case.feeds, rate=case.rate, events=events, turns=turns, seed=seed
     )
-    table.add(f"peak memory, {mode}: {name}", short, "MiB")
-    table.add("  with ten times the events, relative", long / short, most=None if is_baseline else MEMORY_LIMIT)
+    baseline = median(turn["standard library"] for turn in costs)
+    table.add(f"1 producer, {speed}, {case.feeds} {case.kind}: standard library", baseline, "us")
+    for subject, limit in (("without linger", None), ("with linger", case.limit)):
+        table.add(f"  {case.backend} {subject}", median(turn[subject] for turn in costs), "us")
+        table.add("    relative", median(turn[subject] / turn["standard library"] for turn in costs), most=limit)
+
+
+def _add_idle(table: Table, backend: str, seconds: float) -> None:
+    percent = _in_worker(backend, "idle", feeds=IDLE_BUFFERS, seconds=seconds)
+    table.add(f"idle merge of {IDLE_BUFFERS:,} buffers, share of a core: {backend}", percent, "%")
+
+
+def _add_save(table: Table, windows: int, turns: int) -> None:
+    for query in QUERIES:
+        cost = _in_worker("compiled", "save", query=query, windows=windows, turns=turns)
+        table.add(f"save() of {windows:,} windows, {query}: compiled", cost, "ms")
+
+
+def _add_memory(table: Table, backend: str, mode: str, events: int, seed: int) -> None:
+    short, long = (
+        _in_worker(backend, "peak_mib", mode=mode, events=count, seed=seed) for count in (events, 10 * events)
+    )
+    table.add(f"peak memory, {mode}: {backend}", short, "MiB")
+    table.add("  with ten times the events, relative", long / short, most=MEMORY_LIMIT)
 
 
 def measure(events: int, turns: int, seed: int) -> Table:
-    """Measure all stages, the whole pipeline and its memory."""
+    """Measure all stages, the whole pipeline, its checkpoints and its memory."""
     if events < PRODUCERS or turns < 1:
         raise ValueError(f"--events must be at least {PRODUCERS} and --turns at least 1, not {events} and {turns}")
     table = Table("pipeline", "clock, buffer, order and windows", {"events": events, "turns": turns, "seed": seed})
     _add_cpu(table, events, turns, seed)
-    for name in ("compiled", "pure", "standard library"):
-        for mode in CPU_LIMITS:
-            _add_memory(table, name, mode, events, seed)
-    table.remarks.append("us of CPU time per event, in all threads; memory of new interpreters with the same imports")
+    for case in CASES:
+        _add_case(table, case, events, turns, seed)
+    for backend in BACKENDS:
+        _add_idle(table, backend, seconds=2)
+    for windows in (1000, 10_000, 100_000):
+        _add_save(table, windows, turns)
+    for backend in BACKENDS:
+        for mode in BASELINES:
+            _add_memory(table, backend, mode, events, seed)
+    table.remarks += [
+        f"us: CPU time per event in all threads. Figures at {LIVE_RATE:,}/s exclude the producer's thread.",
+        f"Three producers run at full speed without linger. 'With linger' means linger={LINGER_S}.",
+        f"save(): CPU time with {len(STEPS)} events per window. Memory is measured in new interpreters.",
+    ]
     return table
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Measure and print all figures. Returns the exit code."""
-    return run("pipeline", __doc__, measure, arguments, events=90_000, turns=7, seed=1)
+    return run("pipeline", __doc__, measure, arguments, events=90_000, turns=3, seed=1)

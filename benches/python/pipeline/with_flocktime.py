@@ -9,9 +9,14 @@ from benches.python.pipeline.job import CAPACITY, QUANTILE, WINDOW_US, Events, R
 
 from flocktime import EventBuffer
 from flocktime.order import Ordered, in_order, in_order_async
-from flocktime.stream import Stream, Tumbling, count, quantile
+from flocktime.stream import Query, Stream, Tumbling, count, quantile
 
-QUERY = Stream().window(Tumbling(WINDOW_US / 1e6), by="key").agg(events=count(), p95=quantile("ms", QUANTILE))
+
+def query(window_s: float) -> Query:
+    return Stream().window(Tumbling(window_s), by="key").agg(events=count(), p95=quantile("ms", QUANTILE))
+
+
+QUERY = query(WINDOW_US / 1e6)
 
 
 def channel(capacity: int) -> EventBuffer:

@@ -6,7 +6,7 @@ import asyncio
 import gc
 import json
 import sys
-from collections import Counter, deque
+from collections import deque
 from collections.abc import Iterator
 from contextlib import contextmanager
 from itertools import chain
@@ -18,8 +18,8 @@ from time import process_time
 from types import ModuleType
 from typing import Any
 
-from benches.python.pipeline import with_flocktime, with_stdlib
-from benches.python.pipeline.job import CAPACITY, PRODUCERS, Events, Result, sources
+from benches.python.pipeline import checkpoints, live, with_flocktime, with_stdlib
+from benches.python.pipeline.job import CAPACITY, PRODUCERS, Events, Result, check_counts, sources
 
 from flocktime import BACKEND
 
@@ -42,19 +42,10 @@ def with_asyncio(subject: ModuleType, given: list[Events]) -> list[Result]:
 WHOLE = {"threads": with_threads, "asyncio": with_asyncio}
 
 
-def check_counts(results: list[Result], events: int, seed: int) -> None:
-    """Compare the total of each key with the input. The windows of two runs differ, because each run reads the real clock."""
-    missing = Counter(event["key"] for event in chain(*sources(events, seed)))
-    for result in results:
-        missing[result.key] -= result.events
-    if any(missing.values()):
-        raise ValueError(f"the counts differ from the input by {dict(missing)}")
-
-
 def check_windows(events: int, seed: int) -> None:
     """Compare each count and p95 with the baseline's result for the same timestamps."""
     buffers = [with_flocktime.channel(events) for _ in range(PRODUCERS)]
-    queues = [with_stdlib.channel(events + 1) for _ in range(PRODUCERS)]
+    queues = [with_stdlib.channel(events) for _ in range(PRODUCERS)]
     for index, event in enumerate(chain(*sources(events, seed))):
         timestamp = buffers[index % PRODUCERS].push(event)
         queues[index % PRODUCERS].put((timestamp.physical_us * 1000, event))
@@ -69,7 +60,7 @@ def check_windows(events: int, seed: int) -> None:
 
 
 def _filled(subject: ModuleType, given: list[Events], events: int) -> list[Any]:
-    channels = [subject.channel(events // PRODUCERS + 2) for _ in given]  # The remainder and the end marker fit too.
+    channels = [subject.channel(events // PRODUCERS + 1) for _ in given]  # The remainder fits too.
     for channel, source in zip(channels, given, strict=True):
         subject.produce(channel, source)
     return channels
@@ -112,9 +103,9 @@ def cpu(events: int, turns: int, seed: int) -> list[list[dict[str, float]]]:
     return [[_turn(subject, events, seed) for subject in (with_flocktime, with_stdlib)] for _ in range(turns)]
 
 
-def peak_mib(mode: str, is_baseline: bool, events: int, seed: int) -> float:
+def peak_mib(mode: str, events: int, seed: int) -> float:
     """The peak resident memory of one run. ``ru_maxrss`` would include the peak of the parent process."""
-    results = WHOLE[mode](with_stdlib if is_baseline else with_flocktime, sources(events, seed))
+    results = WHOLE[mode](with_flocktime, sources(events, seed))
     check_counts(results, events, seed)
     status = Path("/proc/self/status").read_text(encoding="utf-8")
     return int(status.partition("VmHWM:")[2].split()[0]) / 1024
@@ -124,4 +115,11 @@ if __name__ == "__main__":
     backend, task, arguments = json.loads(sys.argv[1])
     if backend != BACKEND:
         sys.exit(f"the backend is {BACKEND}, not {backend}: install the compiled wheel")
-    print(json.dumps({"cpu": cpu, "peak_mib": peak_mib}[task](**arguments)))
+    tasks = {
+        "cpu": cpu,
+        "peak_mib": peak_mib,
+        "live": live.costs,
+        "idle": live.idle_percent,
+        "save": checkpoints.save_ms,
+    }
+    print(json.dumps(tasks[task](**arguments)))

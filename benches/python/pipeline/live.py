@@ -1,0 +1,143 @@
+"""The job with one producer thread, which sends events to the feeds in turn at a given rate. Windows are 1 s long."""
+
+from __future__ import annotations
+
+import asyncio
+from collections.abc import Callable, Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack
+from functools import partial
+from itertools import chain
+from queue import SimpleQueue
+from threading import Thread
+from time import monotonic, process_time, sleep, thread_time, time_ns
+from typing import Any
+
+from benches.python.pipeline import with_flocktime, with_stdlib
+from benches.python.pipeline.job import CAPACITY, Event, Result, check_counts, sources
+
+from flocktime import Clock, EventBuffer
+from flocktime.order import in_order, in_order_async
+
+WINDOW_S, LINGER_S, MAX_WAIT_S = 1, 0.02, 10
+QUERY = with_flocktime.query(WINDOW_S)
+
+
+class Producer:
+    """A thread that sends ``rate`` events per second, or runs at full speed if ``rate`` is ``None``."""
+
+    def __init__(self, events: list[Event], rate: int | None) -> None:
+        self.events = events
+        self.rate = rate
+        self.cpu_s = 0.0
+
+    def start(self, channels: Sequence[Any], put: Callable[..., object], close: Callable[..., object]) -> None:
+        self.thread = Thread(target=self._send, args=(channels, put, close), daemon=True)
+        self.thread.start()
+
+    def _send(self, channels: Sequence[Any], put: Callable[..., object], close: Callable[..., object]) -> None:
+        start = monotonic()
+        for index, event in enumerate(self.events):
+            if self.rate and (wait_s := start + index / self.rate - monotonic()) > 0:
+                sleep(wait_s)
+            put(channels[index % len(channels)], event)
+        for channel in channels:
+            close(channel)
+        self.cpu_s = thread_time()
+
+
+def _start_buffers(producer: Producer, feeds: int) -> list[EventBuffer]:
+    buffers = [with_flocktime.channel(CAPACITY) for _ in range(feeds)]
+    producer.start(buffers, EventBuffer.push, EventBuffer.close)
+    return buffers
+
+
+def _start_queues(producer: Producer, feeds: int, now: Callable[[], object]) -> list[SimpleQueue[Any]]:
+    queues = [SimpleQueue[Any]() for _ in range(feeds)]
+    producer.start(queues, lambda queue, event: queue.put((now(), event)), lambda queue: queue.put(None))
+    return queues
+
+
+def _collect(feeds: Sequence[EventBuffer | Iterator[Any]], linger: float) -> list[Result]:
+    merged = in_order(*feeds, max_wait=MAX_WAIT_S, linger=linger)
+    return [Result(pane.key, **pane.value) for pane in QUERY.run(merged)]
+
+
+def _buffers(producer: Producer, feeds: int, linger: float) -> list[Result]:
+    return _collect(_start_buffers(producer, feeds), linger)
+
+
+def _iterables(producer: Producer, feeds: int, linger: float) -> list[Result]:
+    return _collect([iter(queue.get, None) for queue in _start_queues(producer, feeds, Clock().now)], linger)
+
+
+async def _buffers_async(producer: Producer, feeds: int, linger: float) -> list[Result]:
+    merged = in_order_async(*_start_buffers(producer, feeds), max_wait=MAX_WAIT_S, linger=linger)
+    return [Result(pane.key, **pane.value) async for pane in QUERY.run_async(merged)]
+
+
+def _baseline(producer: Producer, feeds: int) -> list[Result]:
+    merged = with_stdlib.merge(_start_queues(producer, feeds, time_ns))
+    return list(with_stdlib.windows(merged, WINDOW_S * 10**9))
+
+
+async def _baseline_async(producer: Producer, feeds: int) -> list[Result]:
+    call_soon = asyncio.get_running_loop().call_soon_threadsafe
+    queues = [asyncio.Queue[Any]() for _ in range(feeds)]
+    producer.start(
+        range(feeds),
+        lambda index, event: call_soon(queues[index].put_nowait, (time_ns(), index, event)),
+        lambda index: call_soon(queues[index].put_nowait, None),
+    )
+    return await with_stdlib.collect_async(queues, WINDOW_S * 10**9)
+
+
+#: flocktime's collector and the baseline for each kind of feed.
+COLLECTORS = {
+    "buffers": (_buffers, _baseline),
+    "iterables": (_iterables, _baseline),
+    "buffers with asyncio": (_buffers_async, _baseline_async),
+}
+
+
+def _event_us(collect: Callable[..., Any], feeds: int, rate: int | None, events: int, seed: int) -> float:
+    producer = Producer(list(chain(*sources(events, seed))), rate)
+    start = process_time()
+    results = collect(producer, feeds)
+    if asyncio.iscoroutine(results):
+        results = asyncio.run(results)
+    producer.thread.join()
+    cpu_s = process_time() - start
+    if rate:
+        cpu_s -= producer.cpu_s  # The sleeps that set the rate are no cost of the pipeline.
+    check_counts(results, events, seed)
+    return cpu_s / events * 1e6
+
+
+def costs(*, kind: str, feeds: int, rate: int | None, events: int, turns: int, seed: int) -> list[dict[str, float]]:
+    """The CPU microseconds per event of each subject in each turn."""
+    collect, baseline = COLLECTORS[kind]
+    subjects = {
+        "standard library": baseline,
+        "without linger": partial(collect, linger=0),
+        "with linger": partial(collect, linger=LINGER_S),
+    }
+    return [
+        {name: _event_us(subject, feeds, rate, events, seed) for name, subject in subjects.items()}
+        for _ in range(turns)
+    ]
+
+
+def idle_percent(feeds: int, seconds: float) -> float:
+    """The percentage of a core that a query uses while all its buffers are empty, without linger."""
+    buffers = [EventBuffer(16) for _ in range(feeds)]
+    with ThreadPoolExecutor() as pool, ExitStack() as open_buffers:
+        for buffer in buffers:
+            open_buffers.enter_context(buffer)
+        collector = pool.submit(_collect, buffers, linger=0)
+        sleep(seconds / 4)  # This excludes the start of the merge.
+        start, cpu_start = monotonic(), process_time()
+        sleep(seconds)
+        share = (process_time() - cpu_start) / (monotonic() - start)
+    collector.result()
+    return 100 * share
