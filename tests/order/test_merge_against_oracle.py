@@ -128,8 +128,21 @@ class MergeAgainstOracle(RuleBasedStateMachine):
         assert found == expected
         assert some == bool(expected)
         assert [self.merge.room(feed) for feed in range(self.feeds)] == [each.room for each in self.oracle.connections]
+        assert self.merge.is_waiting == bool(self.oracle.waiting)
+        if not found:
+            self.check_due()
         self.released += [each.event for each in found]
         return found
+
+    def check_due(self) -> None:
+        """A consumer that sleeps until ``due`` neither spins nor misses an overdue event."""
+        due = self.merge.due(self.now)
+        assert (due is None) == (not self.oracle.waiting)
+        if due is not None:
+            assert due > self.now
+            early = round((due - self.now) / TICK_S) - 1
+            first = min(self.oracle.waiting, key=lambda each: each.timestamp)
+            assert not self.oracle.is_overdue(first, self.now + early * TICK_S, self.stamped(early))
 
     @rule()
     def sleep_until_due(self) -> None:
