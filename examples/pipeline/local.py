@@ -89,7 +89,7 @@ def main() -> None:
     multiprocessing.Process(target=visit, args=(calls[0],), daemon=True).start()
 
     feeds = [iter(link.get, None) for link in links]
-    for pane in VISITS.run(in_order(*feeds, max_wait=5), aside=print):
+    for pane in VISITS.run(in_order(*feeds, max_wait=5, linger=0.02), aside=print):
         print(f"{pane.key}: {' -> '.join(pane.value['path'])}, {pane.value['ms']} ms")
 
 
