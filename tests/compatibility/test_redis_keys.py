@@ -58,11 +58,13 @@ PANES = [(7, ["delivered"], 0.5), (8, ["not delivered"], 0.5), (9, ["new", "open
 
 
 def test_reads_recorded_entries(client, stream, recording):
+    """A new query gets the expected panes from the entries that a release wrote."""
     restore(client, stream, recording)
     assert continued(client, stream, "another query") == PANES
 
 
 def test_resumes_from_a_recorded_checkpoint(client, stream, recording):
+    """A release's checkpoint restores the open windows, although their entries are deleted."""
     restore(client, stream, recording)
     client.xtrim(stream, 0, approximate=False)
     assert continued(client, stream, "paths") == PANES[1:]
@@ -70,6 +72,7 @@ def test_resumes_from_a_recorded_checkpoint(client, stream, recording):
 
 
 def test_stands_by_until_a_recorded_lease_expires(client, stream, recording, caplog):
+    """A collector respects the lease of a release, and takes over once it has expired."""
     caplog.set_level(logging.INFO, "flocktime.stream")
     restore(client, stream, recording)
     client.hset(recording["key"], mapping={**recording["lease"], "renewed": now_ms(client)})

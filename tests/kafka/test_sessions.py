@@ -122,6 +122,7 @@ def test_sessions_span_transactions_kills_and_a_broker_restart(broker, settings,
 
 
 def test_another_gap_needs_a_new_group(broker, settings):
+    """A member with a changed gap raises, and leaves the committed offsets unchanged."""
     settings.gap = 2
     broker.create(settings.topic)
     broker.send(settings.topic, visits(100, now() - HOUR))
@@ -134,6 +135,7 @@ def test_another_gap_needs_a_new_group(broker, settings):
 
 @pytest.mark.parametrize("option", [{"lateness": 5}, {"early": fs.Count(1)}], ids=["lateness", "early"])
 def test_sessions_that_could_be_replaced_are_refused(settings, option):
+    """The call raises a ``ValueError`` that contains the unsupported option."""
     query = fs.Stream(time="at", max_delay=2).window(fs.Session(5), **option).agg(n=fs.count())
     with pytest.raises(ValueError, match=next(iter(option))):
         results(query, settings.config, settings.topic)

@@ -36,6 +36,7 @@ def count_by(key, **folds):
 
 
 def test_the_group_shows_the_lag(client, collect):
+    """``XINFO GROUPS`` reports the checkpoint's entry and the number of entries after it."""
     last = fill(client, 3)
     collect().reach(3).stop()
     fill(client, 2)
@@ -45,6 +46,7 @@ def test_the_group_shows_the_lag(client, collect):
 
 @pytest.mark.parametrize("request_with", [b"cjson", b"partial_until", b"XTRIM"], ids=["read", "save", "trim"])
 def test_a_lost_reply_repeats_nothing(client, proxy, collect, caplog, request_with):
+    """A retry after a lost reply emits each pane once, and is not reported as lost writes."""
     fill(client, 1)
     collector = collect(RUNNING_COUNT, client=connect(proxy.url), retention=0).reach(1)
     proxy.lose = request_with
@@ -56,12 +58,14 @@ def test_a_lost_reply_repeats_nothing(client, proxy, collect, caplog, request_wi
 
 
 def test_the_first_call_raises_if_redis_is_down(server, collect):
+    """A collector that has never reached Redis raises ``ConnectionError`` instead of retrying."""
     server.kill()
     with pytest.raises(redis.ConnectionError):
         collect().join()
 
 
 def test_a_collector_waits_for_the_end_of_an_outage(start_server, collect, caplog):
+    """After a durable server restarts, the count continues without a gap or a repetition."""
     durable = start_server("--appendonly", "yes", "--appendfsync", "always")
     fill(durable.client, 2)
     collector = collect(RUNNING_COUNT, client=connect(durable.url)).reach(2)
@@ -74,6 +78,7 @@ def test_a_collector_waits_for_the_end_of_an_outage(start_server, collect, caplo
 
 
 def test_stop_ends_the_loop_during_an_outage(server, client, collect, caplog):
+    """A collector can be stopped while it retries."""
     fill(client, 1)
     collector = collect().reach(1)
     server.kill()
@@ -81,6 +86,7 @@ def test_stop_ends_the_loop_during_an_outage(server, client, collect, caplog):
 
 
 def test_a_collector_resumes_from_the_checkpoint_that_survives_lost_writes(server, client, collect, caplog):
+    """If Redis returns to a snapshot, the collector warns and returns to that snapshot's state."""
     query = fs.Stream().window(fs.Session(3600), early=fs.Count(1)).agg(n=fs.sum("n"))
     collector = collect(query, client=connect(server.url))
     wait_for_checkpoint(client, fill(client, 3, n=1))
@@ -94,6 +100,7 @@ def test_a_collector_resumes_from_the_checkpoint_that_survives_lost_writes(serve
 
 
 def test_both_sides_wait_while_their_server_is_a_replica(client, collect, caplog):
+    """The writer and the collector warn, and continue without loss once the server is a primary again."""
     fill(client, 1)
     collector, writer = collect(RUNNING_COUNT).reach(1), Writer(client, "events", clock=Clock())
     with socket.socket() as unreachable_primary:
@@ -120,6 +127,7 @@ def test_a_slow_sink_makes_lasting_progress(client, collect):
 
 @pytest.mark.parametrize("is_standby", [False, True])
 def test_an_incompatible_query_raises(client, collect, is_standby):
+    """An owner or a standby with another query raises ``InvalidState``, and leaves the checkpoint usable."""
     first = collect(RUNNING_COUNT)
     wait_for_checkpoint(client, fill(client, 2))
     if not is_standby:
@@ -133,6 +141,7 @@ def test_an_incompatible_query_raises(client, collect, is_standby):
 
 @pytest.mark.parametrize(("field", "value", "remedy"), [("version", 2, "upgrade"), ("state", "x", "redis-cli DEL")])
 def test_an_unreadable_checkpoint_raises(client, collect, field, value, remedy):
+    """A checkpoint that cannot be read raises ``InvalidState`` with a remedy."""
     fill(client, 1)
     collect().reach(1).stop()
     client.hset(CHECKPOINT, field, value)
@@ -142,6 +151,7 @@ def test_an_unreadable_checkpoint_raises(client, collect, field, value, remedy):
 
 @pytest.mark.parametrize("key", [Tenant("a"), Plan.FREE], ids=repr)
 def test_only_listed_classes_are_saved_and_loaded(client, collect, key):
+    """Both saving and loading raise ``InvalidState`` for a class that is not in ``classes``."""
     query, remedy = count_by(key), f"{type(key).__name__}.*classes="
     fill(client, 2)
     with pytest.raises(fs.InvalidState, match=remedy):
@@ -155,6 +165,7 @@ def test_only_listed_classes_are_saved_and_loaded(client, collect, key):
 
 
 def test_standard_values_and_built_in_folds_need_no_list(client, collect):
+    """Common standard types and the states of built-in folds survive a restart without ``classes``."""
     times = [datetime(2026, 3, 1, tzinfo=zone) for zone in (UTC, ZoneInfo("Europe/Berlin"))]
     key = (*times, times[0].date(), Decimal("0.5"), UUID(int=1), Timestamp(1), frozenset([1]), b"x")
     folds = {name: getattr(fs, name)("ms") for name in ("sum", "mean", "min", "max", "first", "last", "collect")}

@@ -44,12 +44,14 @@ def take_turns(collect, client, asynchronous, stream="events"):
 @pytest.mark.parametrize("decode_responses", [False, True])
 @pytest.mark.parametrize("protocol", [2, 3])
 def test_threads_and_asyncio_share_a_checkpoint(server, collect, protocol, decode_responses):
+    """Synchronous and asynchronous collectors continue each other's count, with any protocol and decoding."""
     options = {"protocol": protocol, "decode_responses": decode_responses}
     asynchronous = redis.asyncio.Redis.from_url(server.url, **options)
     assert take_turns(collect, connect(server.url, **options), asynchronous) == ([1], [2], [3])
 
 
 def test_streams_work_on_each_node_of_a_cluster(start_server, collect):
+    """Collectors resume from their checkpoints in a cluster, with or without a hash tag in the stream's name."""
     nodes = []
     for slots in (0, 8191), (8192, 16_383):
         bus = free_port()
@@ -65,6 +67,7 @@ def test_streams_work_on_each_node_of_a_cluster(start_server, collect):
 
 
 def test_asyncio_filters_entries_and_awaits_asides(server, client):
+    """``results_async`` applies ``where``, and awaits an ``aside`` that is a coroutine function."""
     reasons = []
 
     async def aside(each):
@@ -80,6 +83,8 @@ def test_asyncio_filters_entries_and_awaits_asides(server, client):
 
 
 def test_asyncio_retries_after_lost_replies(client, proxy):
+    """``results_async`` emits each pane once although two replies are lost."""
+
     def disturb():
         if proxy.lost < 2:
             proxy.lose = b"EVAL"
@@ -91,6 +96,7 @@ def test_asyncio_retries_after_lost_replies(client, proxy):
 
 
 def test_a_cancelled_task_hands_over(server, client, collect):
+    """The cancellation propagates, and another collector continues the count."""
     fill(client, 1)
     asynchronous = redis.asyncio.Redis.from_url(server.url)
     with pytest.raises(asyncio.CancelledError):

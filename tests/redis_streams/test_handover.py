@@ -47,6 +47,7 @@ def start_process(client, collect, python):
 
 
 def test_a_standby_is_silent_until_the_owner_stops(client, collect, caplog, monkeypatch):
+    """A standby emits nothing at first, and then continues exactly where the owner stopped."""
     set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)
     caplog.set_level(logging.INFO, "flocktime.stream")
     fill(client, 1)
@@ -59,6 +60,7 @@ def test_a_standby_is_silent_until_the_owner_stops(client, collect, caplog, monk
 
 
 def test_a_standby_that_stops_leaves_the_lease_alone(client, collect, caplog):
+    """The owner continues undisturbed after a standby stops."""
     caplog.set_level(logging.INFO, "flocktime.stream")
     fill(client, 1)
     owner = collect().reach(1)
@@ -69,6 +71,7 @@ def test_a_standby_that_stops_leaves_the_lease_alone(client, collect, caplog):
 
 
 def test_sigterm_saves_and_hands_over(client, collect, start_process):
+    """The process ends by the signal, and its successor repeats no pane."""
     process = start_process()
     process.terminate()
     assert process.wait(PATIENCE_S) == -signal.SIGTERM
@@ -77,12 +80,14 @@ def test_sigterm_saves_and_hands_over(client, collect, start_process):
 
 
 def test_sigterm_ends_a_collector_whose_sink_hangs(start_process):
+    """A blocked sink does not keep the process alive after SIGTERM."""
     process = start_process(sink_s=3600)
     process.terminate()
     assert process.wait(PATIENCE_S) == -signal.SIGTERM
 
 
 def test_after_a_kill_the_successor_awaits_the_lease_and_repeats_unsaved_output(client, collect, start_process):
+    """The successor starts after the lease expires, and emits the panes since the last checkpoint again."""
     process = start_process(lease_s=0.5)
     process.kill()
     process.wait()
@@ -93,6 +98,7 @@ def test_after_a_kill_the_successor_awaits_the_lease_and_repeats_unsaved_output(
 
 
 def test_a_stalled_collector_cannot_overwrite_its_successor(client, collect, caplog, monkeypatch):
+    """A collector that lost its lease stands by, and later resumes from its successor's checkpoint."""
     set_constants(monkeypatch.setattr, LEASE_S=1.1)  # The owner renews its lease once a second.
     resume = threading.Event()
     fill(client, 3)
@@ -111,6 +117,7 @@ def test_a_stalled_collector_cannot_overwrite_its_successor(client, collect, cap
 
 
 def test_two_collectors_advance_although_each_pane_outlasts_the_lease(client, collect, monkeypatch):
+    """A sink that is slower than the lease does not make two collectors repeat the same pane forever."""
     set_constants(monkeypatch.setattr, LEASE_S=0.05)
     fill(client, 3)
     first, second = (collect(RUNNING_COUNT, sink=lambda _: time.sleep(0.2)) for _ in range(2))
@@ -119,6 +126,7 @@ def test_two_collectors_advance_although_each_pane_outlasts_the_lease(client, co
 
 
 def test_a_state_that_is_slow_to_save_lengthens_the_lease(client, collect, monkeypatch):
+    """The stored lease exceeds the default if saving takes long in comparison."""
     set_constants(monkeypatch.setattr, LEASE_S=0.001)
     fill(client, 1000, text="x" * 1000)
     query = fs.Stream().window(fs.Session(3600)).agg(texts=fs.collect("text"))

@@ -31,6 +31,7 @@ def grant(client, message):
 
 @pytest.mark.skipif(not os.environ.get("OLD_REDIS_SERVER"), reason="OLD_REDIS_SERVER does not name a Redis 6 server")
 def test_redis_6_is_refused_with_the_required_version(start_server, collect, python, monkeypatch):
+    """The collector's error and the writer's log both ask for Redis 7 or newer."""
     monkeypatch.setattr("tests.redis_streams.server.PROGRAM", os.environ["OLD_REDIS_SERVER"])
     old = start_server()
     with pytest.raises(redis.ResponseError, match="Redis 7 or newer"):
@@ -44,6 +45,7 @@ def test_redis_6_is_refused_with_the_required_version(start_server, collect, pyt
 
 @pytest.mark.parametrize("key", ["events", CHECKPOINT])
 def test_a_collector_refuses_a_key_of_another_type(client, collect, key):
+    """The collector raises with a remedy, and leaves the key's value unchanged."""
     client.set(key, "mine")
     with pytest.raises(redis.ResponseError, match="choose another key"):
         collect().join()
@@ -51,6 +53,7 @@ def test_a_collector_refuses_a_key_of_another_type(client, collect, key):
 
 
 def test_a_writer_reports_a_key_of_another_type(client, caplog):
+    """The log and ``flush`` report the wrong type, and the event is sent once the key is free."""
     client.set("events", "mine")
     writer = Writer(client, "events", clock=Clock())
     writer.push({})
@@ -64,6 +67,7 @@ def test_a_writer_reports_a_key_of_another_type(client, caplog):
 
 @pytest.mark.parametrize("rules", ["", "~events +@all", "~* +@all -set", "~* +@all -xadd"])
 def test_a_writer_names_sufficient_permissions(server, client, caplog, rules):
+    """Granting the permissions in the warning lets the writer send its event."""
     writer = Writer(restricted(server, rules), "events", clock=Clock())
     writer.push({})
     try:
@@ -78,6 +82,7 @@ def test_a_writer_names_sufficient_permissions(server, client, caplog, rules):
 
 @pytest.mark.parametrize("rules", ["", "~events +@all", "~* +@all -xgroup", "~* +@all -xrange", "~* +@all -xtrim"])
 def test_a_collector_names_sufficient_permissions(server, client, collect, rules):
+    """Granting the permissions in the error lets the collector read and trim."""
     fill(client, 3, start=PAST)
     limited = restricted(server, rules)
     with pytest.raises(redis.ResponseError) as refused:
@@ -89,6 +94,7 @@ def test_a_collector_names_sufficient_permissions(server, client, collect, rules
 @pytest.mark.parametrize(("timeout", "warnings"), [(None, 1), (5, 0)])
 @pytest.mark.parametrize("user", ["writer", "collector"])
 def test_a_client_without_a_timeout_gets_one_warning(server, caplog, user, timeout, warnings):
+    """A missing ``socket_timeout`` is logged only once, although the client is used twice."""
     client, stream = connect(server.url, socket_timeout=timeout), uuid4().hex
     for _ in range(2):
         if user == "writer":
@@ -99,6 +105,7 @@ def test_a_client_without_a_timeout_gets_one_warning(server, caplog, user, timeo
 
 
 def test_the_wrong_kind_of_client_is_refused(server, client):
+    """A URL, a pipeline, or a mix of synchronous and asynchronous use raises ``TypeError`` with a remedy."""
     asynchronous = redis.asyncio.Redis.from_url(server.url)
     with pytest.raises(TypeError, match="pass a synchronous"):
         Writer(asynchronous, "events", clock=Clock())
@@ -127,6 +134,7 @@ def test_the_wrong_kind_of_client_is_refused(server, client):
     ],
 )
 def test_a_bad_argument_is_named_before_the_loop_starts(client, argument, value):
+    """``results`` raises at the call, and the message contains the argument's name."""
     arguments = {"query": COUNT, "client": client, "stream": "events", "name": "test", "retention": None}
     with pytest.raises((TypeError, ValueError), match=argument):
         results(**{**arguments, argument: value})

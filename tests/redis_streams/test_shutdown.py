@@ -165,6 +165,7 @@ def test_preloaded_gunicorn_workers_lose_nothing(client, python, service, listen
 
 
 def test_uvicorn_loses_nothing_with_a_flush_in_its_lifespan(client, python, service, listener):
+    """All events of a request are stored after uvicorn receives SIGTERM."""
     service(ASGI)
     process = python("-m", "uvicorn", "--fd", listener.fileno(), "service:app", pass_fds=[listener.fileno()])
     get(listener, "/a")
@@ -174,6 +175,7 @@ def test_uvicorn_loses_nothing_with_a_flush_in_its_lifespan(client, python, serv
 
 
 def test_a_celery_worker_loses_nothing(client, python, service, tmp_path):
+    """Events from the import, a task and the shutdown are all stored after SIGTERM."""
     service(CELERY)
     process = python("service.py")
     wait_until(lambda: (tmp_path / "done").exists() or process.poll() is not None)
@@ -187,6 +189,7 @@ def test_a_celery_worker_loses_nothing(client, python, service, tmp_path):
     [("fork", "at import"), ("spawn", "in the child"), ("spawn", "at import"), ("forkserver", "at import")],
 )
 def test_multiprocessing_loses_nothing(client, python, service, method, first_push):
+    """The events of the parent and the child are all stored with each start method."""
     service(MULTIPROCESSING)
     assert python("service.py", method, first_push).wait(PATIENCE_S) == 0
     assert_complete(client, "parent", "child")
@@ -200,6 +203,7 @@ def test_a_pool_loses_nothing_with_a_flush_in_its_tasks(client, python, service)
 
 
 def test_a_daemon_loses_nothing_that_its_parent_pushed(client, python, service):
+    """The events from before and after a process becomes a daemon are all stored."""
     service(DAEMON)
     python("service.py", stdout=subprocess.PIPE).communicate(timeout=PATIENCE_S)
     assert_complete(client, "parent", "child")
@@ -219,6 +223,7 @@ def test_forks_do_not_wait_for_a_server_that_is_down(server, python, service, tm
 
 
 def test_an_exit_during_an_outage_ends_and_logs_the_loss(server, python, service):
+    """The process exits although Redis is down, and warns once that events may be lost."""
     service("writer.push({})")
     server.kill()
     _, log = python("service.py", stderr=subprocess.PIPE).communicate(timeout=PATIENCE_S)

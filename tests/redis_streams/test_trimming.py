@@ -24,6 +24,7 @@ def follow_advice(client, message):
 
 @pytest.mark.parametrize(("retention", "kept"), [(None, 15), (86_400, 15), (1800, 5), (0, 0)])
 def test_only_entries_beyond_the_retention_are_deleted(client, collect, retention, kept):
+    """Trimming keeps the entries within ``retention``, and all entries if that is ``None``."""
     fill(client, 10, start=PAST)
     last = fill(client, 5)
     collect(retention=retention).reach(15)
@@ -33,6 +34,7 @@ def test_only_entries_beyond_the_retention_are_deleted(client, collect, retentio
 
 
 def test_a_stopped_query_keeps_its_unread_entries(client, collect):
+    """Another collector trims entries only after the stopped query has read them."""
     fill(client, 10, start=PAST)
     collect(RUNNING_COUNT, name="stopped").reach(10).stop()
     last = fill(client, 5)
@@ -45,6 +47,7 @@ def test_a_stopped_query_keeps_its_unread_entries(client, collect):
 
 
 def test_another_group_keeps_its_pending_entries_until_it_is_destroyed(client, collect, caplog):
+    """Unacknowledged entries are kept with a warning, whose advice lets trimming continue."""
     last = fill(client, 10, start=PAST, step=1)
     client.xgroup_create("events", "old mailer", "0")
     client.xreadgroup("old mailer", "worker", {"events": ">"})
@@ -59,6 +62,7 @@ def test_another_group_keeps_its_pending_entries_until_it_is_destroyed(client, c
 
 
 def test_a_full_server_is_read_saved_and_trimmed(client, collect):
+    """A collector works at ``maxmemory``, so it can free the server's memory."""
     last = fill(client, 600, start=PAST)
     client.config_set("maxmemory", 1)
     with pytest.raises(redis.ResponseError, match="maxmemory"):
@@ -72,6 +76,7 @@ def test_a_full_server_is_read_saved_and_trimmed(client, collect):
     ["XTRIM events MAXLEN 4", "XTRIM events MAXLEN 0", "XDEL events {middle}", "XDEL events {last}", "DEL events"],
 )
 def test_deleting_unread_entries_raises(client, collect, command):
+    """Each start raises ``RecordsDeleted`` until the advice in the message is followed."""
     fill(client, 10, start=PAST)
     collect().reach(10).stop()
     middle, last = fill(client, 3, start=PAST + 1000), fill(client, 2, start=PAST + 1000)
@@ -87,6 +92,7 @@ def test_deleting_unread_entries_raises(client, collect, command):
 
 
 def test_deleting_handled_entries_is_harmless(client, collect):
+    """A collector resumes with its whole state if only entries up to its checkpoint were deleted."""
     fill(client, 10)
     collect(RUNNING_COUNT).reach(10).stop()
     fill(client, 5)
@@ -97,6 +103,7 @@ def test_deleting_handled_entries_is_harmless(client, collect):
 @pytest.mark.parametrize("checkpoint", ["new", "evicted"])
 @pytest.mark.parametrize("window", [fs.Tumbling(60), fs.Session(5)], ids=["tumbling", "session"])
 def test_a_cut_window_is_omitted_without_a_checkpoint(client, collect, caplog, window, checkpoint):
+    """A window whose first entries were trimmed causes a warning instead of an incomplete pane."""
     query = fs.Stream().window(window).agg(n=fs.count())
     fill(client, 10, start=PAST, step=1000)
     fill(client, 20, start=PAST + 60_000, step=1000)
