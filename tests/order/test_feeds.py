@@ -112,3 +112,12 @@ def test_a_paused_buffer_that_overflows_is_reported_once(pushed, warnings, caplo
         live.push_many(range(count))
         feeds.release(0)
     assert caplog.text.count("has dropped or rejected") == warnings
+
+
+def test_an_idle_buffer_is_not_missing_at_close() -> None:
+    """Its watermark had passed the event at the latest merge, although no event was waiting then."""
+    feeds = Feeds(([], EventBuffer(10)), list, clock=None, max_wait=HOUR, max_lead=1, max_items=6)
+    feeds.release(0)
+    feeds.inboxes[0].add(PAIR)
+    feeds.close()
+    assert [each.missing for each in feeds.merge.released()] == [()]

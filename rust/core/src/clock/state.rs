@@ -40,7 +40,7 @@ impl ClockState {
     ///
     /// If another core has issued the latest timestamp, the load and the swap would each wait for that core. A store beside the
     /// state waits for nothing, and needs no `unsafe`, unlike the instruction for this purpose. Two threads on one clock are then
-    /// 1.5 times as fast as one, instead of 1.2 times (`python -m benches threads`).
+    /// 1.5 times as fast as one, instead of 1.2 times.
     #[inline]
     pub(super) fn prefetch(&self) {
         if let Self::Own(line, _) = self {
