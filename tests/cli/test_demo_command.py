@@ -66,6 +66,7 @@ def test_a_whole_demonstration(tmp_path: Path) -> None:
         [sys.executable, "-m", "flocktime", *arguments], capture_output=True, text=True, timeout=300, check=False
     )
     assert ran.returncode == 0, ran.stdout + ran.stderr
+    assert str(report.resolve()) in ran.stderr
     outcome: dict[str, Any] = json.loads(ran.stdout)
     assert (outcome["contradictions"], outcome["failures"]) == (0, [])
     assert [field for field in outcome if field not in EXPLANATION.partition("fields of the JSON")[2]] == []

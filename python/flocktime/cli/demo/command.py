@@ -122,4 +122,5 @@ def run(options: argparse.Namespace) -> int:
             write_report(finished, order, options.report)
         except OSError as error:
             raise CommandError(f"--report {options.report}: {error.strerror}") from None
+        console.out(f"The report is in {options.report.resolve()}", highlight=False)
     return 1 if failures(finished, order) else 0
