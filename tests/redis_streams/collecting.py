@@ -33,11 +33,15 @@ def set_constants(assign, **constants):
             assign(module, name, value)
 
 
-def wait_until(condition):
-    deadline = time.monotonic() + PATIENCE_S
+def wait_until(condition, patience_s=PATIENCE_S):
+    deadline = time.monotonic() + patience_s
     while not condition():
-        assert time.monotonic() < deadline, f"the condition was not met within {PATIENCE_S} s"
+        assert time.monotonic() < deadline, f"the condition was not met within {patience_s} s"
         time.sleep(0.005)
+
+
+def slow_sink(seconds):
+    return lambda _pane: time.sleep(seconds)
 
 
 def fill(client, count, *, start=None, step=0, **event):

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import time
 from contextlib import closing
 from dataclasses import dataclass
 from datetime import UTC, datetime
@@ -18,7 +17,16 @@ import redis
 import flocktime.stream as fs
 from flocktime import Clock, Timestamp
 from flocktime.stream.redis import Writer, results
-from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, QUICK, RUNNING_COUNT, fill, wait_for_checkpoint
+from tests.redis_streams.collecting import (
+    CHECKPOINT,
+    COUNT,
+    PAST,
+    QUICK,
+    RUNNING_COUNT,
+    fill,
+    slow_sink,
+    wait_for_checkpoint,
+)
 from tests.redis_streams.server import connect
 
 
@@ -115,12 +123,12 @@ def test_both_sides_wait_while_their_server_is_a_replica(client, collect, caplog
 def test_a_slow_sink_makes_lasting_progress(client, collect):
     """The sink fails in the middle of one batch's output. Only unacknowledged and unsaved panes are repeated."""
     fill(client, 400, start=PAST, step=1000)
-    states = set()
+    states, store = set(), slow_sink(QUICK["SAVE_EVERY_S"])
     with closing(results(COUNT, client, "events", name="test", retention=None)) as panes:
         while len(states) < 4:
             unacknowledged = next(panes)
             states.add(client.hget(CHECKPOINT, "state"))
-            time.sleep(QUICK["SAVE_EVERY_S"])
+            store(unacknowledged)
     successor = collect()
     assert successor.until(lambda: successor.panes).panes[0] == unacknowledged
 

@@ -6,12 +6,19 @@ import logging
 import signal
 import subprocess
 import threading
-import time
 
 import pytest
 
 import flocktime.stream as fs
-from tests.redis_streams.collecting import CHECKPOINT, PATIENCE_S, RUNNING_COUNT, fill, set_constants, wait_for_calls
+from tests.redis_streams.collecting import (
+    CHECKPOINT,
+    PATIENCE_S,
+    RUNNING_COUNT,
+    fill,
+    set_constants,
+    slow_sink,
+    wait_for_calls,
+)
 
 #: It saves only when it ends. Its arguments are the lease and the duration of the sink, in seconds.
 PROGRAM = """
@@ -120,7 +127,7 @@ def test_two_collectors_advance_although_each_pane_outlasts_the_lease(client, co
     """A sink that is slower than the lease does not make two collectors repeat the same pane forever."""
     set_constants(monkeypatch.setattr, LEASE_S=0.05)
     fill(client, 3)
-    first, second = (collect(RUNNING_COUNT, sink=lambda _: time.sleep(0.2)) for _ in range(2))
+    first, second = (collect(RUNNING_COUNT, sink=slow_sink(0.2)) for _ in range(2))
     first.until(lambda: 3 in (first.total, second.total) or len(first.panes) > 10)
     assert 3 in (first.total, second.total)
 
