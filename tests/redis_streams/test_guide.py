@@ -5,8 +5,8 @@ import socket
 import sqlite3
 import subprocess
 import sys
-import time
 from contextlib import ExitStack, closing
+from select import select
 
 import httpx
 import pytest
@@ -14,6 +14,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime import Timestamp
 from tests.docs.pages import recipe, source
+from tests.redis_streams import collecting
 from tests.redis_streams.server import PROGRAM, Server
 from tests.support import environment
 
@@ -69,17 +70,22 @@ def rows():
 
 
 def wait_until(condition, collector):
-    deadline = time.monotonic() + 90
-    while not condition():
-        assert collector.poll() is None
-        assert time.monotonic() < deadline, rows()
-        time.sleep(0.05)
+    collecting.wait_until(lambda: condition() or collector.poll() is not None, patience_s=90)
+    assert collector.poll() is None
 
 
 def test_a_service_and_a_collector_take_at_most_ten_lines():
     """Imports, comments and the sink do not count."""
     lines = (source(GUIDE, "# service.py\n") + source(GUIDE, "# collector.py\n")).splitlines()
     assert len([line for line in lines if line and not line.startswith(("#", "import ", "from "))]) <= 10
+
+
+def test_the_program_of_the_readme_prints_a_path(python, server):
+    """Only its port and its waits are replaced."""
+    changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ("Session(60)", "Session(1)"), ("delay=10", "delay=2")
+    program = python("service", "-uc", source("../README.md", "Writer(", *changes), stdout=subprocess.PIPE)
+    assert select([program.stdout], [], [], 90)[0]
+    assert program.stdout.readline() == b"7 {'steps': ['paid']}\n"
 
 
 def test_the_query_on_kafka_differs_only_in_lateness():
