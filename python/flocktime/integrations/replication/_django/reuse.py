@@ -51,25 +51,16 @@ class ReusingQuerySet(models.QuerySet):
         self._for_write = True
         tombstones = _Tombstones(self.model, options.get("using") or self.db)
         uniques = [each for each in uniques_of(self.model) if set(each.fields) <= set(fields)]
-        return _write(
-            tombstones.alias,
-            uniques,
-            partial(insert, objs),
-            partial(_insert_among, tombstones, uniques, objs, insert),
-            fails_at_once=options.get("on_conflict") is None,
-        )
+        plainly, carefully = partial(insert, objs), partial(_insert_among, tombstones, uniques, objs, insert)
+        return _write(tombstones.table, uniques, plainly, carefully, fails_at_once=options.get("on_conflict") is None)
 
 
 def _write(
-    alias: str,
-    uniques: Sequence[Unique],
-    plainly: Callable[[], T],
-    carefully: Callable[[], T],
-    *,
-    fails_at_once: bool = True,
+    rows: Any, uniques: Sequence[Unique], plainly: Callable[[], T], carefully: Callable[[], T], *, fails_at_once: bool
 ) -> T:
     if not uniques:
         return plainly()
+    alias = rows.db
     if fails_at_once and not any(each.is_deferred for each in uniques):
         try:
             with nullcontext() if connections[alias].get_autocommit() else transaction.atomic(alias):
@@ -77,6 +68,7 @@ def _write(
         except IntegrityError:
             pass  # If no tombstone is the cause, the second attempt raises the same error.
     with transaction.atomic(alias):
+        rows.model._lock_sqlite(alias)
         return carefully()
 
 
@@ -95,7 +87,7 @@ def _update(rows: Any, assigned: Values, write: Callable[[], T]) -> T:
                     raise tombstones.refusal(unique, holder)
         return write()
 
-    return _write(rows.db, uniques, write, carefully)
+    return _write(rows, uniques, write, carefully, fails_at_once=True)
 
 
 def _after_update(rows: Any, uniques: Sequence[Unique], assigned: Values) -> dict[Any, Values]:
@@ -112,13 +104,10 @@ def _after_update(rows: Any, uniques: Sequence[Unique], assigned: Values) -> dic
 def _insert_among(tombstones: _Tombstones, uniques: Sequence[Unique], rows: Sequence[Any], insert: Any) -> list[Any]:
     """Returns what ``insert`` would return: the values of its ``returning_fields`` for each row."""
     options = insert.keywords
-    values = [
-        {
-            field: getattr(row, field.attname) if options.get("raw") else field.pre_save(row, True)
-            for field in options["fields"]
-        }
-        for row in rows
-    ]
+    if options.get("raw"):
+        values = [{field: getattr(row, field.attname) for field in options["fields"]} for row in rows]
+    else:
+        values = [{field: field.pre_save(row, True) for field in options["fields"]} for row in rows]
     replacing = set()
     for at in tombstones.suspects(uniques, values):
         try:

@@ -132,6 +132,7 @@ def set_versions_of_fixture(sender: Any, instance: Any, raw: bool, using: str, *
     """
     if not raw:
         return
+    sender._lock_sqlite(using)
     stored = models.QuerySet(sender, using=using).filter(pk=instance.pk).values_list(VERSION, flat=True).first()
     if stored is None and instance.sync_version is not None:
         version = successor(instance.sync_version)

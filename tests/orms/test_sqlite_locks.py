@@ -1,0 +1,127 @@
+"""On SQLite, a replicated write waits for another writer. A transaction that has read first would fail at once instead."""
+
+import sqlite3
+from contextlib import closing, contextmanager, nullcontext
+
+import pytest
+import sqlalchemy as sa
+from django.db import OperationalError, connections, models, transaction
+from sqlalchemy.orm import mapped_column
+
+from tests.orms.django_project import routed
+from tests.orms.test_django_hiding import REPLICATED, Album, Artist, Clerk, Click, Hiding, Label, Review
+from tests.orms.test_sqlalchemy_hiding import Synced, declare, fill
+
+
+@contextmanager
+def locks_before_reading(driver, path):
+    """Check that the block writes, and holds the write lock at each SELECT inside a transaction."""
+    unlocked, changes = [], driver.total_changes
+
+    def probe(sql):
+        if sql.startswith("SELECT") and driver.in_transaction and not is_locked(path):
+            unlocked.append(sql)
+
+    driver.set_trace_callback(probe)
+    yield
+    assert not unlocked and driver.total_changes > changes
+
+
+def is_locked(path):
+    with closing(sqlite3.connect(path, timeout=0)) as other:
+        try:
+            other.execute("BEGIN IMMEDIATE")
+        except sqlite3.OperationalError:
+            return True
+    return False
+
+
+SQLALCHEMY_WRITES = {
+    "add a child": lambda session, m: session.add(m.Book(by=1)),
+    "add a key": lambda session, m: session.add(m.Book(id=9)),
+    "add a unique value": lambda session, m: session.add(m.Author(name="cy")),
+    "add a link": lambda session, m: session.add(m.Loan(book=1, reader=1)),
+    "insert many": lambda session, m: session.execute(sa.insert(m.Book), [{"id": 8}, {"id": 9}]),
+    "update": lambda session, m: session.execute(sa.update(m.Author).values(stars=1)),
+    "update a unique value": lambda session, m: session.execute(sa.update(m.Author), [{"id": 1, "name": "cy"}]),
+    "update a reference": lambda session, m: session.execute(sa.update(m.Book).values(by=2)),
+    "assign an expired attribute": lambda _, m: setattr(m.ann, "stars", 1),
+    "delete": lambda session, m: session.execute(sa.delete(m.Author).filter_by(id=2)),
+    "delete a plain parent": lambda session, m: session.execute(m.shelves.delete()),
+}
+
+
+@pytest.mark.parametrize("begin", ["BEGIN", "SAVEPOINT first"])
+@pytest.mark.parametrize("write", SQLALCHEMY_WRITES)
+def test_sqlalchemy_locks_before_it_reads(base, new_session, write, begin):
+    """The checks of a write run under the lock, even if the application has begun the transaction."""
+    m = declare(base, by_column=True)
+    m.shelves = sa.Table("shelves", base.metadata, sa.Column("id", sa.Integer, primary_key=True))
+
+    class Order(Synced, base):
+        __tablename__ = "order"  # This name needs quotes.
+        id = mapped_column(sa.Integer, primary_key=True)
+        shelf = mapped_column(sa.ForeignKey("shelves.id"))
+
+    session = new_session(base)
+    session.execute(m.shelves.insert())
+    fill(session, m)
+    m.ann = session.get(m.Author, 1)
+    session.expire(m.ann, ["stars"])
+    session.execute(sa.text(begin))
+    with locks_before_reading(session.connection().connection.driver_connection, session.bind.url.database):
+        SQLALCHEMY_WRITES[write](session, m)
+        session.flush()
+
+
+class Depot(models.Model):
+    pass
+
+
+class Crate(Hiding):
+    depot = models.ForeignKey(Depot, models.DO_NOTHING)
+
+
+DJANGO_WRITES = {
+    "create": lambda _: Label.objects.create(name="new"),
+    "create with a tombstone's value": lambda _: Label.objects.create(name="gone"),
+    "update to a tombstone's value": lambda _: Label.objects.update(name="gone"),
+    "ignore conflicts": lambda _: Label.objects.bulk_create([Label(name="new")], ignore_conflicts=True),
+    "bulk update": lambda _: Label.objects.bulk_update([Label(pk=1, name="new")], ["name"]),
+    "save": lambda _: Artist(pk=1, name="ann").save(),
+    "save unchanged first": lambda review: (review.save(), Artist.objects.create()),
+    "save a fixture": lambda _: models.Model.save_base(Artist(pk=1), raw=True),
+    "delete an object": lambda _: Label(pk=1).delete(),
+    "delete a queryset": lambda _: Review.objects.all().delete(),
+    "delete a plain parent": lambda _: Depot(pk=1).delete(),
+    "remove a link": lambda _: Album(pk=1).labels.remove(1),
+    "clear links": lambda _: Album(pk=1).labels.clear(),
+}
+
+
+@pytest.fixture
+def database(new_alias):
+    alias = new_alias(Clerk, *REPLICATED, Click, Depot, Crate)
+    with routed(alias, alias):
+        Album.objects.create(artist=Artist.objects.create()).labels.create(name="live")
+        Label.objects.create(name="gone").delete()
+        Depot.objects.create()
+        yield connections[alias]
+
+
+@pytest.mark.parametrize("block", [nullcontext, transaction.atomic])
+@pytest.mark.parametrize("write", DJANGO_WRITES)
+def test_django_locks_before_it_reads(database, write, block):
+    """The checks of a write run under the lock, whether the application, Django or flocktime has begun the transaction."""
+    review = Review.objects.create()
+    with locks_before_reading(database.connection, database.settings_dict["NAME"]), block(database.alias):
+        DJANGO_WRITES[write](review)
+
+
+def test_a_timeout_raises_djangos_error(database):
+    """The application catches the same exception as for a plain model."""
+    database.connection.execute("PRAGMA busy_timeout = 1")
+    with closing(sqlite3.connect(database.settings_dict["NAME"])) as other:
+        other.execute("BEGIN IMMEDIATE")
+        with pytest.raises(OperationalError, match="locked"):
+            Album(pk=1).labels.clear()
