@@ -70,6 +70,18 @@ def test_a_library_that_cannot_be_patched_is_left_alone(tmp_path) -> None:
     assert run(program, tmp_path).count("httpx carries no timestamps") == 1
 
 
+@pytest.mark.parametrize("steps", ["instrument(); import urllib3", "import urllib3; instrument()"])
+def test_a_replaced_urllib3_is_reported(tmp_path, steps) -> None:
+    """Installing niquests would replace urllib3 for all tests, so a package with the same layout stands in for it."""
+    program = f"from flocktime import instrument; {steps}"
+    assert run(program) == ""
+    (tmp_path / "urllib3").mkdir()
+    (tmp_path / "urllib3/__init__.py").write_text("from . import backend")
+    (tmp_path / "urllib3/backend.py").touch()
+    (warning,) = run(program, tmp_path).splitlines()
+    assert "carries no timestamps" in warning and "niquests" in warning
+
+
 @pytest.mark.parametrize("first", ["", "logging.basicConfig(level='INFO')"])
 def test_one_line_names_the_clock(first) -> None:
     """It appears whether logging is configured before or after the call, and ``dictConfig`` silences no later warning."""

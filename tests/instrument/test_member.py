@@ -228,6 +228,26 @@ def test_gevent_runs_the_handlers(host):
         finish(host.serve(GEVENT + SHIPPING, "assert shipped.wait(60)", WAIT=0))
 
 
+def test_a_hub_that_does_not_run_delays_no_warning_for_long(host):
+    """The service blocks outside gevent, as gunicorn's master does. The warning goes to stderr, and is not logged again later."""
+    pytest.importorskip("gevent")
+    before = f"{GEVENT}; {INTERNALS}; member.member_log._HUB_WAIT_S = 0.1"
+    service = host.serve(before, "print(flush=True); sys.stdin.read(); gevent.sleep(0.1)")
+    service.stdout.readline()
+    host.page.unlink()
+    assert next(line for line in service.stderr if "was removed" in line).startswith("flocktime: the host page")
+    assert "was removed" not in finish(service)
+
+
+def test_a_logged_warning_is_not_repeated_on_stderr(host):
+    """Its deadline passes without effect."""
+    pytest.importorskip("gevent")
+    before = f"{GEVENT}{SHIPPING}{INTERNALS}; log = member.member_log; log.monotonic = lambda: 0"
+    after = "assert shipped.wait(60); log.monotonic = lambda: 60\nwhile log._queued: gevent.sleep(0.05)"
+    with Flock(host.listen):
+        assert "cannot be the flock member" not in finish(host.serve(before, after, WAIT=0))
+
+
 def test_gevent_leaves_threads_alone(host):
     """Importing grequests patches in this way. The hub of such a program may never run."""
     pytest.importorskip("gevent")
