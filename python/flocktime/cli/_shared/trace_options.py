@@ -14,6 +14,7 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from flocktime.cli._shared.console import progress_bar, whole, without_garbage_collection
+from flocktime.cli._shared.platforms import Files
 from flocktime.replay import Limits
 from flocktime.replay.formats.text import STDIN, Copy, OnRead, files_of, is_compressed
 
@@ -110,6 +111,17 @@ def reading_progress(options: argparse.Namespace, then: str = "comparing") -> It
 
         with without_garbage_collection():
             yield on_read
+
+
+def add_trace_files(parser: argparse.ArgumentParser) -> None:
+    parser.add_argument(
+        "files",
+        nargs="+",
+        action=Files,
+        type=input_file,
+        metavar="FILE",
+        help="a JSON trace file, a directory of trace files, or - for standard input",
+    )
 
 
 def add_limits(parser: argparse.ArgumentParser) -> None:

@@ -13,14 +13,13 @@ from pathlib import Path
 from typing import Final
 
 from flocktime.cli._shared.console import CommandError, check_writable, picture, require
-from flocktime.cli._shared.platforms import Files
 from flocktime.cli._shared.trace_options import (
     FILE_FAILED,
     NOTHING_COMPARED,
     add_limits,
+    add_trace_files,
     complete_file,
     copied_pipes,
-    input_file,
     limits,
     reading_progress,
 )
@@ -40,14 +39,7 @@ order of precedence: 2 if a file cannot be read or written, 3 if no call or mess
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "files",
-        nargs="+",
-        action=Files,
-        type=input_file,
-        metavar="FILE",
-        help="a JSON trace file, a directory of trace files, or - for standard input",
-    )
+    add_trace_files(parser)
     parser.add_argument(
         "--output",
         type=_output_path,

@@ -7,8 +7,7 @@ import sys
 from typing import Final
 
 from flocktime.cli._shared.console import require
-from flocktime.cli._shared.platforms import Files
-from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits
+from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, add_trace_files, inputs, limits
 from flocktime.cli.tail.report import as_json, show
 from flocktime.replay import slow_calls
 from flocktime.replay.recording import printable
@@ -22,14 +21,7 @@ skipped and reported. Exit codes, in order of precedence: 2 if a file cannot be 
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    parser.add_argument(
-        "files",
-        nargs="+",
-        action=Files,
-        type=input_file,
-        metavar="FILE",
-        help="a JSON trace file, a directory of trace files, or - for standard input",
-    )
+    add_trace_files(parser)
     parser.add_argument("--json", action="store_true", help="print the results as JSON")
     add_limits(parser)
 
