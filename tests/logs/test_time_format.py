@@ -1,6 +1,7 @@
 """``flocktime merge --time-format``."""
 
 import io
+import re
 import sys
 from datetime import UTC, datetime, timedelta, timezone
 from pathlib import Path
@@ -121,3 +122,69 @@ def test_a_misspelt_file_is_not_hidden_by_another_format(merge):
 def test_notes_about_unread_times_name_the_flag(merge, lines):
     """Each kind of unread time leads the user to the flag."""
     assert "--time-format" in merge(app=lines)[2]
+
+
+@pytest.mark.parametrize("form", ["%F %T", "[%F %T]", "%FT%T%z"])
+@pytest.mark.parametrize("wrapper", ["%s", "web-1  | %s", '{"log":"%s~\\n","stream":"stdout"}'])
+def test_a_caret_keeps_a_date_in_its_traceback(merge, wrapper, form):
+    """A leading ``^`` also matches after a wrapper's prefix, and a note recommends it."""
+    texts = [f"{at(1):{form}} ERROR ~1", "    ^^^ ~2", f"KeyError: {at(-99):{form}} ~3", f"{at(2):{form}} INFO ~4"]
+    lines = [wrapper % text for text in texts]
+    assert "only after other text (1)" in merge("--time-format", form.strip("[]"), app=lines)[2]
+    _, output, notes = merge("--time-format", f"^{form}", app=lines)
+    assert steps(output) == [1, 2, 3, 4]
+    assert "other text" not in notes
+
+
+def test_a_caret_in_the_log_is_literal_text(merge):
+    """The caret still selects a column, even if lines begin with another time."""
+    lines = ["10:00^10:05 ~2", "09:00 detail ~3", "10:01^10:02 ~1"]
+    assert steps(merge("--time-format", "^%R", app=lines)[1]) == [1, 2, 3]
+
+
+@pytest.mark.parametrize(
+    ("form", "time", "ignored"),
+    [
+        ("%R", "03:04:05", [(":05", "%S")]),
+        ("%T", "03:04:05,200 pm +01:00", [(",200 pm +01:00", "%f and %p and %z")]),
+        ("%T", "03:04:05.123456789+05:30", [(".123456789+05:30", "%f and %z")]),
+        ("%T", "03:04:05\u202fPM CET", [("PM CET", "%p and %Z")]),
+        ("%T", "03:04:05 GMT+0100", [("GMT+0100", "%Z and %z")]),
+        ("%T", "03:04:05 pm-1", []),
+        ("%T", "03:04:05 ESTABLISHED", []),
+        ("%T.%f", "03:04:05.100,200", []),
+        ("%T %z", "03:04:05 +0100 CET", []),
+    ],
+)
+def test_a_note_names_each_ignored_part_of_a_time_and_its_code(merge, form, time, ignored):
+    """The time of a wrapper is examined too, and words of the message cause no note."""
+    notes = merge("--time-format", f"%FT{form}", app=[f"2026-01-02T{time} stdout F done"])[2]
+    assert re.findall(r"ignores text such as '(.*?)'.* with (.*)\.", notes) == ignored
+
+
+@pytest.mark.parametrize("zone", [None, "UTC", "UTC+01:00", "Europe/London"])
+@pytest.mark.parametrize("form", ["%FT%TZ", "%b %d %T UTC %Y"])
+def test_a_literal_utc_is_reported_only_if_another_zone_applies(merge, form, zone):
+    """Times that are read as UTC anyway need no note."""
+    options = ["--timezone", zone] if zone else []
+    notes = merge("--time-format", form, *options, app=[f"end={START:{form}}"])[2]
+    assert ("--time-format" in notes) == (zone not in (None, "UTC"))
+
+
+@pytest.mark.parametrize(
+    ("form", "times"),
+    [
+        ("%R %p", ["12:30 AM", "00:40 AM", "9:00 am", "12:30 PM", "01:00 PM", "13:10 PM", "1:20 pm"]),
+        ("%R %Z", ["10:00 +05:45", "10:00 +05:30", "04:40 UTC"]),
+    ],
+)
+def test_pm_and_the_minutes_of_an_offset_are_applied(merge, form, times):
+    """``%p`` works beside ``%H``, and ``%Z`` reads an offset with a colon."""
+    lines = [f"2026-01-02 {time} ~{step}" for step, time in enumerate(times)]
+    assert steps(merge("--time-format", f"%F {form}", a=lines[::2], b=lines[1::2])[1]) == list(range(len(times)))
+
+
+@pytest.mark.parametrize("form", ["%T.%L", "%T.%3N"])
+def test_the_error_for_another_code_of_a_fraction_names_ours(merge, form):
+    """Users of Ruby and ``date`` are led to ``%f``."""
+    assert "%f is a fraction" in merge("--time-format", form, app=TICKS)[2]
