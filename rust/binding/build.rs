@@ -1,5 +1,7 @@
 //! Tells the compiler which interpreter this is built for, and takes the docstrings from the pure-Python backend.
 
+mod personality;
+
 use std::path::Path;
 use std::process::Command;
 use std::{env, fs};
@@ -22,4 +24,5 @@ fn main() {
     assert!(output.status.success(), "docstrings.py failed:\n{}", String::from_utf8_lossy(&output.stderr));
     let out = env::var_os("OUT_DIR").expect("cargo sets it");
     fs::write(Path::new(&out).join("docstrings.rs"), output.stdout).expect("cargo's folder can be written");
+    personality::configure(Path::new(&out));
 }

@@ -7,6 +7,8 @@
 //!
 //! For each frame, the unwinder calls the *personality function* of the frame's language. All unwind tables of this library find
 //! that function through one pointer, which [`install`] changes. No call needs a guard of its own, and none becomes slower.
+//!
+//! The build script finds the function's name, and decides whether this module is compiled: see `../personality.rs`.
 #![allow(unsafe_code, reason = "see above")]
 
 use std::ffi::{c_int, c_void};
@@ -18,6 +20,7 @@ type Personality = unsafe extern "C" fn(c_int, c_int, u64, *mut c_void, *mut c_v
 const FORCED: c_int = 8;
 
 unsafe extern "C" {
+    #[link_name = env!("PERSONALITY_SYMBOL")]
     fn rust_eh_personality(
         version: c_int,
         actions: c_int,
@@ -27,7 +30,7 @@ unsafe extern "C" {
     ) -> c_int;
 
     /// The compiler creates this pointer, in writable memory, and the unwind tables refer to it.
-    #[link_name = "DW.ref.rust_eh_personality"]
+    #[link_name = concat!("DW.ref.", env!("PERSONALITY_SYMBOL"))]
     static PERSONALITY: AtomicPtr<c_void>;
 }
 
