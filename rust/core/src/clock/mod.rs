@@ -241,6 +241,10 @@ impl<S: TimeSource> Clock<S> {
     }
 
     /// [`Clock::issue`] after the lease of the shared state has been extended.
+    ///
+    /// The source is read again after each renewal, so that one stalled write does not result in an old timestamp. If writes always
+    /// take longer than the lease, no new reading is ever within it. From the second renewal on, the clock therefore falls back to
+    /// the reading for which the lease was renewed.
     #[cold]
     fn issue_beyond_lease(
         &self,
@@ -248,16 +252,26 @@ impl<S: TimeSource> Clock<S> {
         physical: &mut u64,
         next: &mut dyn FnMut(Timestamp, u64) -> Result<Timestamp, ClockError>,
     ) -> Result<Timestamp, ClockError> {
+        let mut renewals = 0;
         loop {
             if let Some(place) = self.state.shared() {
                 let unleased = |why| ClockError::Unleased { stamp, leased: place.state().leased(), why };
                 place.extend_lease(stamp, *physical).map_err(unleased)?;
+                if place.state().allows(stamp) {
+                    renewals += 1;
+                }
             }
-            *physical = self.read_physical()?;
+            let previous = std::mem::replace(physical, self.read_physical()?);
             match self.state.advance(|state| next(state, *physical)) {
                 Ok(issued) => return Ok(issued),
                 Err(Stopped::Refused(refusal)) => return Err(refusal),
                 Err(Stopped::BeyondLease(further)) => stamp = further,
+            }
+            if renewals >= 2
+                && let Ok(issued) = self.state.advance(|state| next(state, previous))
+            {
+                *physical = previous;
+                return Ok(issued);
             }
         }
     }
