@@ -1,8 +1,11 @@
 """Host names with unreachable addresses, and name servers that fail."""
 
+import time
+
 import pytest
 
 from tests.networks.hosts import names
+from tests.processes.children import forked
 from tests.unit.flocks import status_with, until
 
 
@@ -76,3 +79,15 @@ def test_a_comma_in_a_name(network):
     host = network.host(1)
     host.join(["host-2,host-3:7700"])
     assert "comma" in str(until(lambda: host.flock.status().resolve_errors))
+
+
+def test_a_fork_waits_for_a_new_lookup(network, tmp_path):
+    """No child starts during the first 0.1 s of a running lookup, because it could inherit a lock of the resolver."""
+    host = network.host(1)
+    network.dns.unanswered.add("silent")
+    host.join([])
+    begun = time.monotonic()
+    host.flock.set_peers(["silent:7700"])
+    until(lambda: "silent" in network.dns.queries)
+    [started] = forked([time.monotonic], tmp_path)
+    assert started - begun >= 0.1
