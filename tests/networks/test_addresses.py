@@ -36,6 +36,26 @@ def test_a_retired_host_is_named(network):
     assert "rounds: 10.0.0.9:7700 (old-db:7700). " in warning_with(hosts[0], "listed addresses have not answered")
 
 
+def test_a_deleted_name_is_reported_with_its_remedy(network):
+    """A Service without pods keeps its addresses. The log advises removing the name or a restart, and the removal drops them."""
+    hosts = [network.host(number) for number in (1, 2, 3)]
+    network.dns.records["workers"] = ["10.0.0.9"]
+    for host in hosts:
+        host.join([*names(hosts), "workers:7700"], resolve_every=0.05)
+    flock = hosts[0].flock
+
+    def lists_the_pod():
+        return any(peer.name == "10.0.0.9:7700" for peer in flock.status().peers)
+
+    until(lists_the_pod)
+    del network.dns.records["workers"]
+    until(lambda: flock.status().resolve_errors)
+    assert "remove the name or restart this member" in warning_with(hosts[0], "10.0.0.9:7700 (workers:7700)")
+    assert lists_the_pod()
+    flock.set_peers(names(hosts))
+    until(lambda: not lists_the_pod())
+
+
 def test_an_ipv4_socket_with_ipv6_peers(network):
     """The log gives the IP version as the cause."""
     host, other = network.host(1), network.host(2)
