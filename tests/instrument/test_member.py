@@ -229,14 +229,14 @@ def test_gevent_runs_the_handlers(host):
 
 
 def test_a_hub_that_does_not_run_delays_no_warning_for_long(host):
-    """The service blocks outside gevent, as gunicorn's master does. The warning goes to stderr, and is not logged again later."""
+    """The service blocks outside gevent, as gunicorn's master does. The warning goes to stderr, and later to the handlers."""
     pytest.importorskip("gevent")
     before = f"{GEVENT}; {INTERNALS}; member.member_log._HUB_WAIT_S = 0.1"
     service = host.serve(before, "print(flush=True); sys.stdin.read(); gevent.sleep(0.1)")
     service.stdout.readline()
     host.page.unlink()
     assert next(line for line in service.stderr if "was removed" in line).startswith("flocktime: the host page")
-    assert "was removed" not in finish(service)
+    assert finish(service).count("was removed") == 1
 
 
 def test_a_logged_warning_is_not_repeated_on_stderr(host):

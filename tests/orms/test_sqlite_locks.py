@@ -36,6 +36,21 @@ def is_locked(path):
     return False
 
 
+@contextmanager
+def another_writer(driver, path):
+    driver.execute("PRAGMA busy_timeout = 1")
+    with closing(sqlite3.connect(path)) as other:
+        other.execute("BEGIN IMMEDIATE")
+        yield
+
+
+@contextmanager
+def read_only(driver, _path):
+    driver.execute("PRAGMA query_only = ON")
+    yield
+    driver.execute("PRAGMA query_only = OFF")
+
+
 SQLALCHEMY_WRITES = {
     "add a child": lambda session, m: session.add(m.Book(by=1)),
     "add a key": lambda session, m: session.add(m.Book(id=9)),
@@ -74,6 +89,29 @@ def test_sqlalchemy_locks_before_it_reads(base, new_session, write, begin):
         session.flush()
 
 
+@pytest.mark.parametrize("first", ["SELECT 1", "BEGIN"])
+@pytest.mark.parametrize("obstacle", [another_writer, read_only])
+def test_sqlalchemy_needs_no_lock_for_an_unchanged_value(base, new_session, obstacle, first):
+    """The assignment of an expired attribute fails only if its value differs."""
+    m = declare(base, by_column=True)
+    session = new_session(base)
+    fill(session, m)
+    ann, path = session.get(m.Author, 1), session.bind.url.database
+
+    def assign(stars):
+        session.expire(ann, ["stars"])
+        ann.stars = stars
+        session.flush()
+
+    assign(ann.stars)
+    assert not is_locked(path)
+    session.execute(sa.text(first))
+    with obstacle(session.connection().connection.driver_connection, path):
+        assign(ann.stars)
+        with pytest.raises(sa.exc.OperationalError, match=r"locked|readonly"):
+            assign(99)
+
+
 class Depot(models.Model):
     pass
 
@@ -83,19 +121,18 @@ class Crate(Hiding):
 
 
 DJANGO_WRITES = {
-    "create": lambda _: Label.objects.create(name="new"),
-    "create with a tombstone's value": lambda _: Label.objects.create(name="gone"),
-    "update to a tombstone's value": lambda _: Label.objects.update(name="gone"),
-    "ignore conflicts": lambda _: Label.objects.bulk_create([Label(name="new")], ignore_conflicts=True),
-    "bulk update": lambda _: Label.objects.bulk_update([Label(pk=1, name="new")], ["name"]),
-    "save": lambda _: Artist(pk=1, name="ann").save(),
-    "save unchanged first": lambda review: (review.save(), Artist.objects.create()),
-    "save a fixture": lambda _: models.Model.save_base(Artist(pk=1), raw=True),
-    "delete an object": lambda _: Label(pk=1).delete(),
-    "delete a queryset": lambda _: Review.objects.all().delete(),
-    "delete a plain parent": lambda _: Depot(pk=1).delete(),
-    "remove a link": lambda _: Album(pk=1).labels.remove(1),
-    "clear links": lambda _: Album(pk=1).labels.clear(),
+    "create": lambda: Label.objects.create(name="new"),
+    "create with a tombstone's value": lambda: Label.objects.create(name="gone"),
+    "update to a tombstone's value": lambda: Label.objects.update(name="gone"),
+    "ignore conflicts": lambda: Label.objects.bulk_create([Label(name="new")], ignore_conflicts=True),
+    "bulk update": lambda: Label.objects.bulk_update([Label(pk=1, name="new")], ["name"]),
+    "save": lambda: Artist(pk=1, name="ann").save(),
+    "save a fixture": lambda: models.Model.save_base(Artist(pk=1), raw=True),
+    "delete an object": lambda: Label(pk=1).delete(),
+    "delete a queryset": lambda: Review.objects.all().delete(),
+    "delete a plain parent": lambda: Depot(pk=1).delete(),
+    "remove a link": lambda: Album(pk=1).labels.remove(1),
+    "clear links": lambda: Album(pk=1).labels.clear(),
 }
 
 
@@ -113,9 +150,26 @@ def database(new_alias):
 @pytest.mark.parametrize("write", DJANGO_WRITES)
 def test_django_locks_before_it_reads(database, write, block):
     """The checks of a write run under the lock, whether the application, Django or flocktime has begun the transaction."""
-    review = Review.objects.create()
+    Review.objects.create()
     with locks_before_reading(database.connection, database.settings_dict["NAME"]), block(database.alias):
-        DJANGO_WRITES[write](review)
+        DJANGO_WRITES[write]()
+
+
+def test_django_blocks_no_writer_without_a_change(database):
+    """An unchanged object and an empty queryset of parents are only read."""
+    review = Review.objects.create()
+    with transaction.atomic(database.alias):
+        review.save()
+        Review.objects.update_or_create(pk=review.pk)
+        Artist.objects.filter(pk=99).delete()
+        assert not is_locked(database.settings_dict["NAME"])
+
+
+@pytest.mark.parametrize("obstacle", [another_writer, read_only])
+def test_django_deletes_nothing_without_the_lock(database, obstacle):
+    """A deletion that matches no row succeeds where a write would fail."""
+    with obstacle(database.connection, database.settings_dict["NAME"]), transaction.atomic(database.alias):
+        assert Crate.objects.all().delete() == (0, {})
 
 
 def test_a_timeout_raises_djangos_error(database):

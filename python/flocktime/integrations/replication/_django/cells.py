@@ -94,8 +94,6 @@ class TrackingModel(models.Model):
             assigned = {name: data[name] for name in changed}
             if changed:
                 assigned |= raised_versions(type(self), changed)
-            else:
-                self._lock_sqlite(using)  # Django only reads, so later writes of the transaction could not wait.
             values = [(self._meta.get_field(name), None, value) for name, value in assigned.items()]
         return super()._do_update(base_qs, using, pk_val, values, *args, **kwargs)
 
