@@ -154,12 +154,23 @@ def test_a_caret_in_the_log_is_literal_text(merge):
         ("%T", "03:04:05 ESTABLISHED", []),
         ("%T.%f", "03:04:05.100,200", []),
         ("%T %z", "03:04:05 +0100 CET", []),
+        ("%T%z", "03:04:05Z,200", []),
+        ("%R", "03:04,200", []),
+        ("%T", "03:04:05 -12.5", []),
+        ("%T", "03:04:05 GMT+0000", []),
     ],
 )
 def test_a_note_names_each_ignored_part_of_a_time_and_its_code(merge, form, time, ignored):
     """The time of a wrapper is examined too, and words of the message cause no note."""
     notes = merge("--time-format", f"%FT{form}", app=[f"2026-01-02T{time} stdout F done"])[2]
     assert re.findall(r"ignores text such as '(.*?)'.* with (.*)\.", notes) == ignored
+
+
+@pytest.mark.parametrize(("form", "rest"), [("%s", " -12 dBm"), ("%s%f", "000 CET"), ("%s", ".5")])
+def test_only_a_fraction_after_unix_time_is_reported(merge, form, rest):
+    """No zone can change the meaning of Unix time."""
+    notes = merge("--time-format", form, app=[f"1767225600{rest}"])[2]
+    assert ("ignores text" in notes) == (rest == ".5")
 
 
 @pytest.mark.parametrize("zone", [None, "UTC", "UTC+01:00", "Europe/London"])
