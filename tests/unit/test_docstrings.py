@@ -78,7 +78,7 @@ def test_the_examples_of_modules_run(name: str, tmp_path: Path, monkeypatch: pyt
     exported = {
         key: value.__doc__
         for key, value in vars(module).items()
-        if f"\nclass {key}(" in source and value.__module__ != name and value.__doc__
+        if re.search(rf"\nclass {key}[(:]", source) and value.__module__ != name and value.__doc__
     }
     monkeypatch.setattr(module, "__test__", exported, raising=False)
     result = doctest.testmod(module)
