@@ -137,6 +137,19 @@ def test_a_subclass_of_a_column_fold_still_gets_three_arguments():
     assert [pane.value for pane in MINUTES.agg(it=Joined("step")).run(rows(2, 1))] == [{"it": "21"}]
 
 
+def test_a_subclass_with_the_name_of_a_built_in_fold_is_saved_and_restored():
+    """Its state contains no pairs, although its saved kind is ``last``."""
+
+    class _Last(ColumnFold):
+        def adding(self, get):
+            return lambda state, record, time: get(record)
+
+    query = MINUTES.agg(own=_Last("step"), last=fs.last("step"))
+    run = query.start()
+    run.feed(rows(2, 1))
+    assert [pane.value for pane in query.start(state=run.save()).finish()] == [{"own": 1, "last": 2}]
+
+
 @pytest.mark.parametrize(("form", "remedy"), [(int, "from_int"), (Timestamp.to_hex, "from_hex")])
 def test_an_encoded_timestamp_is_refused_with_its_decoder(form, remedy):
     """A unit would give each record a window of its own."""
