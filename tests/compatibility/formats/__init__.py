@@ -12,6 +12,7 @@ NAMES = (
     "django_replica",
     "feed",
     "kafka_limits",
+    "kafka_sessions",
     "kafka_timing",
     "log_lines",
     "log_record",

@@ -19,6 +19,12 @@ def feeds() -> Results:
     yield "no timestamp", attempt(_merged, [(5, "a")])
 
 
+def lingering() -> Results:
+    merged = in_order([(at(-3), "a"), (at(-1), "c")], [(at(-2), "b")], clock=manual_clock(), max_wait=600, linger=0.01)
+    yield "order", [each.event for each in merged]
+    yield "negative", attempt(in_order, [], linger=-1)
+
+
 def version_vectors() -> Results:
     one, other = VersionVector({"orders/3": 1042, "stock/1#customer 17": 7}), VersionVector([("orders/3", 2000)])
     yield "header", [one.to_header(), VersionVector().to_header()]
