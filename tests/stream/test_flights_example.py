@@ -43,6 +43,7 @@ def test_the_example_prints_what_its_readme_shows(
     tmp_path: Path,
     monkeypatch: pytest.MonkeyPatch,
     capsys: pytest.CaptureFixture[str],
+    caplog: pytest.LogCaptureFixture,
 ) -> None:
     """The tables, the corrections, the missing flights and the comparison with the classic watermark are as documented."""
     monkeypatch.setattr(example, "read_flights", lambda *_: march)
@@ -51,6 +52,7 @@ def test_the_example_prints_what_its_readme_shows(
     shown = re.search(r"```text\n(.*?)```", (FOLDER / "README.md").read_text(encoding="utf-8"), re.DOTALL)
     assert shown is not None
     assert capsys.readouterr().out == shown[1]
+    assert caplog.text.count("arrivals are not sorted") == 2
     assert (tmp_path / "delays.png").stat().st_size > 10_000
 
 
