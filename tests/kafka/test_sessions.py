@@ -4,13 +4,13 @@ from __future__ import annotations
 
 import json
 import re
+import sqlite3
+from contextlib import closing
 from dataclasses import replace
 from datetime import UTC, datetime
 
 import pytest
 
-import flocktime.stream as fs
-from flocktime.stream.kafka import results
 from tests.causal_histories import history
 from tests.kafka.broker import Event, until
 from tests.kafka.paths_job import final, paths
@@ -73,9 +73,9 @@ def on_kafka(events, broker, settings, start):
         victim.kill()
         victim.wait()
         jobs[step % 2] = member(step % 2)
-    closing = [Event(partition, {}, events[-1].ms + 60_000) for partition in range(4)]
-    broker.send(settings.topic, events[4 * size :] + closing)
-    wait_for(lambda: sum(positions(broker, settings)) == len(events) + len(closing), jobs)
+    last = [Event(partition, {}, events[-1].ms + 60_000) for partition in range(4)]
+    broker.send(settings.topic, events[4 * size :] + last)
+    wait_for(lambda: sum(positions(broker, settings)) == len(events) + len(last), jobs)
     return set().union(*map(printed, outputs))
 
 
@@ -133,9 +133,32 @@ def test_another_gap_needs_a_new_group(broker, settings):
     assert positions(broker, settings) == [100]
 
 
-@pytest.mark.parametrize("option", [{"lateness": 5}, {"early": fs.Count(1)}], ids=["lateness", "early"])
-def test_sessions_that_could_be_replaced_are_refused(settings, option):
-    """The call raises a ``ValueError`` that contains the unsupported option."""
-    query = fs.Stream(time="at", max_delay=2).window(fs.Session(5), **option).agg(n=fs.count())
-    with pytest.raises(ValueError, match=next(iter(option))):
-        results(query, settings.config, settings.topic)
+def test_a_table_has_whole_paths_after_a_broker_restart(broker, settings, start, rng, tmp_path, campaign):
+    """Clocks are skewed, and the collector is killed twice. The outage delays all events of one service by 30 s."""
+    orders, punctual, delayed = 1680 if campaign else 200, [], []
+    for event in history(rng.getrandbits(32), requests=orders):
+        record = {"flocktime": str(event.at), "order": event.request, "step": event.step}
+        message = Event(event.request % 2, record, event.true_us // 1000)
+        if event.service == "stock":
+            delayed.append(message._replace(ms=message.ms + 30_000))
+        else:
+            punctual.append(message)
+    omitted = [Event(partition, {}, delayed[-1].ms + 2000) for partition in range(2)]
+    settings.database, sent = str(tmp_path / "results.db"), 0
+    broker.create(settings.topic, 2, retention_ms="-1")
+    for step, events in enumerate([punctual, delayed[:100], delayed[100:] + omitted]):
+        job, output = start(settings, "table_job")
+        broker.send(settings.topic, events)
+        sent += len(events)
+        wait_for(lambda sent=sent: sum(positions(broker, settings)) == sent, [(job, output)])
+        if step == 0:
+            broker.nodes[0].kill()
+            broker.nodes[0].start()
+            until(broker.is_ready, broker.log)
+        job.kill()
+        job.wait()
+    with closing(sqlite3.connect(settings.database)) as database:
+        stored = [
+            (int(key), json.loads(value)["steps"]) for key, value in database.execute("SELECT key, value FROM paths")
+        ]
+    assert sorted(stored) == [(order, [0, 1, 2, 3, 4, 5]) for order in range(orders)]
