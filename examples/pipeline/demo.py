@@ -17,7 +17,7 @@ from multiprocessing.queues import Queue
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from collector import QUERIES, collect, open_results
+from collector import QUERIES, collect
 from service import Request, serve
 
 #: The error of each host's clock, in seconds. By these clocks, an order is billed before it is received.
@@ -42,7 +42,7 @@ def main() -> None:
                 calls[-1].get(timeout=60)
 
         file = Path(folder, "results.db")
-        with closing(open_results(file)) as db:
+        with closing(sqlite3.connect(file)) as db:
             with process(collect, url, file):
                 print("Started the collector. Placing orders 1 to 4.")
                 place(1, 2)
@@ -58,23 +58,28 @@ def main() -> None:
 
 
 def print_results(db: sqlite3.Connection) -> None:
-    for order, text in db.execute("SELECT key, value FROM panes WHERE name = 'paths' ORDER BY key, starts"):
+    for order, text in db.execute("SELECT key, value FROM paths ORDER BY key, window_start"):
         print(f"order {order}: {' -> '.join(json.loads(text)['path'])}")
     print()
-    windows = db.execute("SELECT time(starts), time(ends), value FROM panes WHERE name = 'latency' ORDER BY starts")
+    windows = db.execute("SELECT time(window_start), time(window_end), value FROM latency ORDER BY window_start")
     for start, end, text in windows:
         value = json.loads(text)
         print(f"{start} to {end} UTC: {value['n']} events, p95 latency {value['p95']:.0f} ms")
 
 
 def wait_for_orders(db: sqlite3.Connection, name: str, orders: int) -> None:
-    """Wait until the panes of a query include the events of this many orders."""
+    """Wait until the table of a query includes the events of this many orders."""
     deadline = time.monotonic() + 90
-    counted = "SELECT total(json_extract(value, '$.n')) FROM panes WHERE name = ?"
-    while db.execute(counted, [name]).fetchone()[0] < orders * len(SKEW):
+    while stored_events(db, name) < orders * len(SKEW):
         if time.monotonic() > deadline:
             sys.exit(f"The query {name!r} has not counted {orders} orders within 90 s.")
         time.sleep(0.1)
+
+
+def stored_events(db: sqlite3.Connection, name: str) -> int:
+    if not db.execute("SELECT 1 FROM sqlite_master WHERE name = ?", [name]).fetchall():
+        return 0  # The first result creates the table.
+    return sum(json.loads(text)["n"] for (text,) in db.execute(f"SELECT value FROM {name}"))
 
 
 @contextmanager

@@ -1,4 +1,4 @@
-"""A service with a wrong clock. It records an event for each order, and passes the order to the next service."""
+"""A service with a wrong clock. It records events for each order, and passes the order to the next service."""
 
 from __future__ import annotations
 
@@ -23,4 +23,5 @@ def serve(url: str, name: str, skew_s: float, requests: Queue[Request], next_ser
         if cause is not None:
             clock.update(cause)
         timestamp = events.push({"order": order, "service": name, "ms": random.randint(5, 50)})
+        events.push({"service": name, "cache": "hit"})  # The collector's filter omits events without an order.
         next_service.put((order, timestamp))
