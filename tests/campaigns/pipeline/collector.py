@@ -1,4 +1,4 @@
-"""A collector process, which appends its panes and asides to the journal of its query."""
+"""A collector process, which writes its panes to a ``Table``, and records its panes and asides in the journal of its query."""
 
 from __future__ import annotations
 
@@ -20,7 +20,7 @@ from tests.campaigns.pipeline import journal
 LEASE_S = 2.0
 SAVE_EVERY_S = 0.7
 
-_STREAM = fs.Stream(time="flocktime", max_delay=0.7)
+_STREAM = fs.Stream(time="flocktime", max_delay=0.7).filter(lambda event: "order" in event)
 #: Each query is named after its key. An outage causes corrections and merged sessions in the first, and asides in the second.
 QUERIES = {
     "order": _STREAM.window(fs.Session(0.5), by="order", lateness=10).agg(ids=fs.collect("id")),
@@ -29,13 +29,14 @@ QUERIES = {
 
 
 def window_of(pane: fs.Pane) -> list[str]:
-    return [pane.key, pane.start.isoformat(), pane.end.isoformat()]
+    """The key and the bounds, in the format of a table in SQLite."""
+    return [pane.key, *(time.isoformat(" ", "microseconds") for time in (pane.start, pane.end))]
 
 
-def collect(name: str, mode: str, port: str, path: str) -> None:
+def collect(name: str, mode: str, port: str, path: str, database: str) -> None:
     """Collect until SIGTERM. Unlike the services' clients, a client from a URL leaves all retries to flocktime."""
 
-    def store(pane: fs.Pane) -> None:
+    def record(pane: fs.Pane) -> None:
         replaces = [window_of(each) for each in pane.replaces]
         journal.append(Path(path), window=window_of(pane), ids=pane.value["ids"], replaces=replaces)
 
@@ -46,16 +47,22 @@ def collect(name: str, mode: str, port: str, path: str) -> None:
         stop = asyncio.Event()
         asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
         async with redis.asyncio.Redis.from_url(url) as client:
-            async for pane in results_async(QUERIES[name], client, "events", stop=stop, **options):
-                store(pane)
+            source = results_async(QUERIES[name], client, "events", stop=stop, **options)
+            with fs.Table(database, "panes", run=source) as table:
+                async for pane in source:
+                    await asyncio.to_thread(table.write, pane)
+                    record(pane)
 
     url = f"redis://127.0.0.1:{port}?socket_timeout=5&client_name={os.getpid()}"
     options = {"name": name, "retention": 0.5, "aside": set_aside}
     if mode == "asyncio":
         asyncio.run(collect_async())
     else:
-        for pane in results(QUERIES[name], redis.Redis.from_url(url), "events", **options):
-            store(pane)
+        source = results(QUERIES[name], redis.Redis.from_url(url), "events", **options)
+        with fs.Table(database, "panes", run=source) as table:
+            for pane in source:
+                table.write(pane)
+                record(pane)
 
 
 if __name__ == "__main__":

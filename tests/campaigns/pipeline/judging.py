@@ -1,4 +1,4 @@
-"""Compares the journal of a query's collectors with the journal of the services."""
+"""Compares the table and the journal of a query's collectors with the journal of the services."""
 
 from __future__ import annotations
 
@@ -35,7 +35,10 @@ class Sent:
 
 
 class Output:
-    """The contents of a sink that deletes ``pane.replaces``, upserts each pane, and identifies an aside by its position."""
+    """The latest panes and the asides in a journal. An aside is identified by its position.
+
+    Unlike a ``Table``, this accepts an outdated pane, so the table cannot hide a collector that emits panes out of order.
+    """
 
     def __init__(self, lines: Lines) -> None:
         self.windows: dict[Window, list[str]] = {}
@@ -51,7 +54,7 @@ class Output:
         self.counted.update(event for event, _ in self.asides)
 
 
-def judge(sent: Sent, output: Output, by: str) -> dict[str, int]:
+def judge(sent: Sent, output: Output, rows: dict[Window, list[str]], by: str) -> dict[str, int]:
     """Count the violations of each invariant, for a query whose key is the column ``by``."""
     return {
         "acknowledged events in no window and no aside": len(sent.acknowledged - output.counted.keys()),
@@ -60,6 +63,9 @@ def judge(sent: Sent, output: Output, by: str) -> dict[str, int]:
         "events that no service pushed": len(output.counted.keys() - sent.events.keys()),
         "events in a wrong window": _misplaced(sent, output, by),
         "asides that are not late": sum(reason != "late" for reason in output.asides.values()),
+        "wrong, missing or stale rows in the table": sum(
+            rows.get(window) != output.windows.get(window) for window in rows.keys() | output.windows.keys()
+        ),
     }
 
 

@@ -76,11 +76,12 @@ class Collectors:
 
     def __init__(self, name: str, server: Server, redis_port: int) -> None:
         self.name, self.journal = name, server.folder / name
+        self.database = server.folder / f"{name}.db"
         self._client, self._port = server.client, redis_port
         self.children = {mode: self._start(mode) for mode in ("sync", "asyncio")}
 
     def _start(self, mode: str) -> ChildProcess:
-        arguments = [self.name, mode, str(self._port), str(self.journal)]
+        arguments = [self.name, mode, str(self._port), str(self.journal), str(self.database)]
         return ChildProcess(f"the {mode} collector of {self.name!r}", f"{__package__}.collector", arguments)
 
     def check(self) -> None:

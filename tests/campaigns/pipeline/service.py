@@ -36,6 +36,8 @@ class Service:
         request = dict(parse_qsl(environ["QUERY_STRING"]))
         if "after" in request:
             self.clock.update(Timestamp.from_str(request["after"]))
+        # The filter must omit this event. It is not in the journal, so the judge rejects it in any output.
+        self.writer.push({"id": "unwanted/0", "service": self.name})
         first = int(request["hop"]) * EVENTS_PER_REQUEST
         for step in range(first, first + EVENTS_PER_REQUEST):
             timestamp = self.push(request["order"], step)

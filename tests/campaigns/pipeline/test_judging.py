@@ -23,13 +23,14 @@ def aside(step, position=0, reason="late"):
     return {"aside": f"a/{step}", "position": position, "reason": reason}
 
 
-def violations(output, notes=()):
-    """Process 1 has pushed the steps 1, 2 and 3 of order a, at those seconds."""
+def violations(output, notes=(), stored=None):
+    """Process 1 has pushed the steps 1, 2 and 3 of order a, at those seconds. By default, the table matches the output."""
     pushed = [
         {"what": "pushed", "pid": 1, "event": {"id": f"a/{step}", "order": "a"}, "timestamp": str(at(step))}
         for step in (1, 2, 3)
     ]
-    return +Counter(judge(Sent([*pushed, *notes]), Output(output), "order"))
+    rows = Output(output if stored is None else stored).windows
+    return +Counter(judge(Sent([*pushed, *notes]), Output(output), rows, "order"))
 
 
 def test_repeated_and_replaced_output_is_correct():
@@ -58,6 +59,12 @@ def test_repeated_and_replaced_output_is_correct():
 def test_damage_is_noticed(violation, output):
     """Each wrong output violates exactly one invariant."""
     assert violations(output) == {violation: 1}
+
+
+@pytest.mark.parametrize("stored", [[], [pane(1, 2)], [pane(1, 3, 2)], [pane(1, end=2), pane(1, 2, 3)]])
+def test_a_wrong_table_is_noticed(stored):
+    """Correct panes do not excuse a table with other rows."""
+    assert violations([pane(1, 2, 3)], stored=stored) == {"wrong, missing or stale rows in the table": 1}
 
 
 @pytest.mark.parametrize("end", ["killed", "gave up"])
