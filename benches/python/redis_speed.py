@@ -30,7 +30,6 @@ from flocktime.stream.redis._checkpoints import Checkpoints
 
 EVENTS = fs.Stream(time="flocktime", max_delay=1)
 P95 = EVENTS.window(fs.Tumbling(10), by="path").agg(n=fs.count(), p95=fs.quantile("ms", 0.95))
-PATHS = EVENTS.window(fs.Session(86_400), by="order").agg(steps=fs.collect("path"))
 SESSIONS = 50_000
 
 
@@ -115,9 +114,10 @@ def share_of_checkpoints(client: redis.Redis, events: int) -> float:
             yield from save(*arguments)
             costs.append(time.process_time() - began)
 
+    paths = EVENTS.filter(count).window(fs.Session(86_400), by="order").agg(steps=fs.collect("path"))
     began = time.process_time()
     with patch.object(Checkpoints, "save", timed_save):
-        list(results(PATHS, client, "events", name="paths", retention=None, where=count, stop=stop))
+        list(results(paths, client, "events", name="paths", retention=None, stop=stop))
     if not costs:
         raise HarnessError("the backlog ended before the first checkpoint: raise --events")
     return sum(costs) / (time.process_time() - began)
