@@ -1,0 +1,70 @@
+"""The functions that read a record's times and key, after the stream's filters. Each query gets the cheapest that fits."""
+
+from __future__ import annotations
+
+from collections.abc import Callable
+from operator import itemgetter
+from typing import Any
+
+from flocktime._common.interrupts import raise_interrupt
+from flocktime.stream._definition import WindowedDefinition
+from flocktime.stream.columns import getter
+from flocktime.stream.times import BEFORE_ALL, Columns, Microseconds, Numbers
+
+#: Returns the ``Columns`` of a record or a stamped pair. For plain times, it omits the last column.
+Reader = Callable[[Any], tuple[Any, ...]]
+
+
+class Omitted(Exception):
+    """A filter has rejected the record. The argument is its arrival. An exception costs queries without a filter nothing."""
+
+
+def reader(windowed: WindowedDefinition, scale: Microseconds | Numbers, *, stamped: bool, is_plain: bool) -> Reader:
+    """The reader of a query. It raises ``Omitted`` for a record that a filter rejects."""
+    stream = windowed.stream
+    read = _column_reader(windowed, scale, stamped, is_plain)
+    if not stream._filters:
+        return read
+    get_arrival = itemgetter(0) if stamped else getter(stream.arrival)
+
+    def arrival_of(given: Any) -> Any:
+        try:
+            arrival = get_arrival(given)
+            return BEFORE_ALL if arrival is None else scale.read(arrival)
+        except Exception as error:  # An omitted record needs no columns.
+            raise_interrupt(error)
+            return BEFORE_ALL
+
+    def read_wanted(given: Any) -> tuple[Any, ...]:
+        record = given[1] if stamped else given
+        for is_wanted in stream._filters:
+            if not is_wanted(record):
+                raise Omitted(arrival_of(given))
+        return read(given)
+
+    return read_wanted
+
+
+def _column_reader(
+    windowed: WindowedDefinition, scale: Microseconds | Numbers, stamped: bool, is_plain: bool
+) -> Reader:
+    stream, by = windowed.stream, windowed.by
+    columns = stream.time, stream.arrival, by
+    time, arrival, key = map(getter, columns)
+    if is_plain and all(isinstance(column, str) for column in columns):
+        return itemgetter(*columns)
+    if is_plain and stream.arrival is None:
+        return lambda record: (time(record), BEFORE_ALL, key(record))
+    if is_plain:
+        return lambda record: (time(record), arrival(record), key(record))
+    if stream.time is not None:
+        read = scale.reader(stream.time, stream.arrival, by, stamped=stamped)
+        return (lambda pair: read(pair[1], pair[0])) if stamped else read
+    is_scaled = scale.offset or stream.unit == "ns"
+
+    def read_stamp(pair: Any) -> Columns:
+        stamp, record = pair[0], pair[1]
+        ticks = scale.read(stamp) if is_scaled or stamp.epoch else stamp.physical_us
+        return ticks, ticks, key(record), stamp
+
+    return read_stamp
