@@ -1,0 +1,1 @@
+from tests.tables.storage import database  # noqa: F401  # a fixture

@@ -1,0 +1,145 @@
+"""The rows that ``Table`` leaves in both databases."""
+
+import doctest
+import math
+from collections import deque
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import make_dataclass
+from datetime import timedelta, timezone
+from decimal import Decimal
+from http import HTTPMethod
+from uuid import UUID
+
+import pytest
+
+import flocktime.stream as fs
+from flocktime import Timestamp
+from tests.tables.storage import START, pane
+
+INJECTION = "'); DROP TABLE results; -- %s %(key)s {table} :key $$ \\"
+
+
+def sessions(times, lateness, unit="s", per_second=1):
+    """The panes of one key's records, which are given as arrivals and event times."""
+    stream = fs.Stream(time="at", arrival="got", unit=unit, max_delay=1)
+    query = stream.window(fs.Session(5), lateness=lateness).agg(times=fs.collect("second"))
+    return list(query.run({"got": got * per_second, "at": at * per_second, "second": at} for got, at in times))
+
+
+def test_different_keys_have_different_rows(database, rng):
+    """Any two keys that a query separates stay separate, and a repeat adds no row."""
+    long = rng.randbytes(20_000).hex()
+    keys = [7, "7", '"7"', 7.5, b"7", None, "None", "null", "", True, "true", (7, "a"), ("7", "a"), (None,), INJECTION]
+    keys += ["a\0", "a", "a\\u0000", "\ud83c", "\\ud83c", "🎁", long + "a", long + "b", 10**30, 10**30 + 1, math.inf]
+    keys += [UUID(int=7), str(UUID(int=7)), START, START.isoformat(), START.replace(tzinfo=None)]
+    database.table().write([pane(key, n=n) for n, key in enumerate(keys)] * 2)
+    shown = {value["n"]: key for key, value in database.rows()}
+    assert len(database.rows()) == len(shown) == len(keys)
+    for key in "7", None, "", "🎁", long + "a", INJECTION:
+        assert shown[keys.index(key)] == key
+
+
+def test_equal_keys_share_a_row(database):
+    """After a restart, a window may show its key in another spelling."""
+    groups = [(1, 1.0, True, Decimal("1.00")), (0, -0.0), (START, START.astimezone(timezone(timedelta(hours=2))))]
+    database.table().write([pane(key) for group in groups for key in group])
+    assert len(database.rows()) == len(groups)
+
+
+def test_any_result_is_stored(database):
+    """A value that JSON lacks would otherwise crash the collector at each restart."""
+    expected = [
+        (INJECTION, INJECTION),
+        ("\0 \ud83c", "\\u0000 \\ud83c"),
+        (b"a\xff", "a\\xff"),
+        ([math.nan, -math.inf, Decimal("1e99999")], ["NaN", "-Infinity", "1E+99999"]),
+        ((0.1, 10**40, True, None), [0.1, 10**40, True, None]),
+        (deque([START, START.date(), timedelta(minutes=1)]), ["2026-01-01T00:00:00+00:00", "2026-01-01", 60]),
+        (Timestamp(5), str(Timestamp(5))),
+        ({(1, 2): {"b", "a"}}, {"[1, 2]": ["a", "b"]}),
+        (make_dataclass("Call", ["method"])(HTTPMethod.GET), {"method": "GET"}),
+    ]
+    endless = []
+    endless.append(endless)
+    price = "12345678901234567890.01"
+    database.table().write(pane("a", all=[given for given, _ in expected], endless=endless, price=Decimal(price)))
+    assert database.rows()[0][1]["all"] == [stored for _, stored in expected]
+    assert price in database.sql("SELECT CAST(value AS text) FROM results")[0][0]
+
+
+@pytest.mark.parametrize(("unit", "per_second"), [("s", 1), ("s", 1.01), ("ns", 10**9)])
+def test_a_displaced_collector_changes_nothing(database, unit, per_second, caplog):
+    """Sessions have grown and merged since. Bounds compare as numbers, although "9" sorts after "10"."""
+    times = [(10, 10), (18, 18), (30, 18), (31, 14), (32, 12), (33, 7), (34, 21), (35, 9), (120, 120)]
+    panes = sessions(times, 99, unit, per_second)
+    displaced, successor = database.table(), database.table()
+    for each in panes:
+        successor.write(each)
+    assert not caplog.messages
+    for each in panes:
+        displaced.write(each)
+        assert database.rows() == [(None, {"times": [7, 9, 10, 12, 14, 18, 18, 21]}), (None, {"times": [120]})]
+    assert caplog.text.count("newer than a result") == 1
+
+
+def test_an_expired_session_is_kept(database):
+    """Very late records form a session that covers an expired session, but lacks its records."""
+    database.table().write(sessions([(10, 10), (19, 13), (19, 9)], lateness=2) * 2)
+    assert database.rows() == [(None, {"times": [9, 13]}), (None, {"times": [10]})]
+
+
+def test_collectors_can_start_at_once(database):
+    """Only one of them creates the table, and each partition has its own row."""
+    with ThreadPoolExecutor(6) as pool:
+        list(pool.map(lambda partition: database.table().write((partition, [pane("a")])), range(6)))
+    assert database.keys() == ["a"] * 6
+
+
+def test_a_reader_does_not_block_a_write(database):
+    """A dashboard can keep a transaction open."""
+    with database.table() as table:
+        table.write(pane("a"))
+        database.sql("BEGIN")
+        assert database.keys() == ["a"]
+        table.write(pane("b"))
+    database.sql("COMMIT")
+    assert database.keys() == ["a", "b"]
+
+
+def test_a_batch_replaces_its_predecessor(database):
+    """With ``between``, the rows of other periods remain."""
+    table = database.table(run=None)
+    table.replace([])
+    table.replace([pane("old")])
+    table.replace(pane("a", minute) for minute in range(4))
+    table.replace([pane("b", 1)], between=(START + timedelta(minutes=1), START + timedelta(minutes=3)))
+    assert database.keys() == ["a", "b", "a"]
+    table.replace([])
+    assert database.keys() == []
+
+
+def test_a_failed_batch_changes_nothing(database):
+    """That also holds after several requests, and the table stays usable."""
+    table = database.table(run=None)
+    table.replace([pane("old")])
+    database.sql("CREATE UNIQUE INDEX one_per_key ON results (key)")
+    with pytest.raises(Exception, match="(?i)unique"):
+        table.replace([*map(pane, range(500)), pane(0, 1)])
+    assert database.keys() == ["old"]
+    table.replace([pane("new")])
+    assert database.keys() == ["new"]
+
+
+def test_urls_of_sqlalchemy_work(database):
+    """Applications already have such a URL in their settings."""
+    url = f"sqlite:///{database.url}" if database.kind == "sqlite" else database.url.replace("://", "+asyncpg://")
+    fs.Table(url, "order").replace([pane("a")])
+    assert database.sql('SELECT key FROM "order"') == [("a",)]
+
+
+@pytest.mark.parametrize("method", [fs.Table.write, fs.Table.replace, fs.Table.close])
+def test_the_examples_of_the_methods_run(method):
+    """doctest does not find the methods of an exported class by itself."""
+    [examples] = doctest.DocTestFinder().find(method, globs={})
+    failed, attempted = doctest.DocTestRunner(verbose=False).run(examples)
+    assert attempted > failed == 0
