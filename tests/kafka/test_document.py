@@ -1,4 +1,4 @@
-"""The programs of ``docs/guide/kafka.md`` and the Kafka programs of ``docs/guide/pipeline.md``, as they are printed."""
+"""The programs of ``docs/guide/kafka.md``, as they are printed."""
 
 from __future__ import annotations
 
@@ -8,16 +8,13 @@ import sys
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
-from datetime import UTC, datetime
-from itertools import permutations
 from pathlib import Path
 
 import psycopg
 import pytest
 
 from flocktime import Timestamp
-from flocktime.stream import Pane
-from tests.docs.pages import recipe, source
+from tests.docs.pages import source
 from tests.kafka.broker import Broker, Event, until
 from tests.kafka.test_kafka import HOUR, now
 from tests.support import environment
@@ -37,26 +34,42 @@ def processes() -> Iterator[list[subprocess.Popen[bytes]]]:
         each.wait()
 
 
+@pytest.fixture
+def database(postgres):
+    """The URL of a database without the guide's tables."""
+    url = f"postgresql://postgres@/postgres?host={postgres}"
+    yield url
+    with psycopg.connect(url) as db:
+        db.execute("DROP TABLE IF EXISTS minutes, kafka_paths")
+
+
+def select(database, statement):
+    """There are no rows until the first result has created the table."""
+    with suppress(psycopg.errors.UndefinedTable), psycopg.connect(database) as db:
+        return db.execute(statement).fetchall()
+    return []
+
+
 def test_the_program_with_a_database(
-    broker: Broker, postgres: str, tmp_path: Path, processes: list[subprocess.Popen[bytes]]
+    broker: Broker, database: str, tmp_path: Path, processes: list[subprocess.Popen[bytes]]
 ) -> None:
     """Two processes share a topic. One is frozen until the other has its partitions, wakes up, and changes no result.
 
-    Both get past tombstones and records without a usable key.
+    Both get past tombstones and faulty records, and store a key that PostgreSQL's text cannot contain.
     """
-    database, topic = f"host={postgres} user=postgres", "readings-minutes"
+    topic = "readings-minutes"
     program = tmp_path / "program.py"
-    changes = [("localhost:9092", broker.address), ("dbname=plant", database), ('"readings"', f'"{topic}"')]
+    changes = [("localhost:9092", broker.address), ("postgresql:///plant", database), ('"readings"', f'"{topic}"')]
     program.write_text(
         source(
             "guide/kafka.md",
-            "INSERT INTO minutes",
+            "minutes = ",
             *changes,
             (
                 '"group.id": "minutes"',
                 '"group.id": "minutes", "session.timeout.ms": 3000, "heartbeat.interval.ms": 500',
             ),
-        ).replace('"minutes-1"', "str(__import__('os').getpid())")
+        )
     )
     broker.create(topic, 2)
     begin = now() // MINUTE * MINUTE - 4 * HOUR
@@ -77,17 +90,16 @@ def test_the_program_with_a_database(
         faulty = [
             None,
             b"{",
-            {"pump": None, "at": begin, "bar": 1},
-            {"pump": "\0", "at": begin, "bar": 1},
+            {"at": begin, "bar": 1},
+            {"pump": "\0", "at": events[0].ms, "bar": 1},
             {"pump": "p0"},
         ]
+        expected[r"\u0000", events[0].ms] = 4
         broker.send(topic, [*(Event(0, value, events[0].ms) for value in faulty), *events])
 
     def is_right() -> bool:
-        with suppress(psycopg.errors.UndefinedTable), psycopg.connect(database) as connection:
-            rows = connection.execute("SELECT pump, start, round(bar * 4) FROM minutes").fetchall()
-            return {(pump, start): int(found) for pump, start, found in rows} == expected
-        return False
+        rows = select(database, "SELECT key, window_start, value FROM minutes")
+        return {(pump, start): round(4 * value["bar"]) for pump, start, value in rows} == expected
 
     start()
     send(0)
@@ -127,54 +139,44 @@ def test_the_first_example(broker: Broker, tmp_path: Path, processes: list[subpr
     until(lambda: has_counted("on-time"), output.read_text)
 
 
-@pytest.fixture
-def sink(postgres, tmp_path):
-    """The names of ``session_sink.py``, which is also written to the test's folder."""
-    block = "guide/kafka.md", "# session_sink.py", ("dbname=shop", f"host={postgres} user=postgres")
-    (tmp_path / "session_sink.py").write_text(source(*block))
-    names = recipe(*block)
-    with names["db"] as db:
-        yield names
-        db.execute("DROP TABLE sessions")
-
-
-def paths(sink):
-    return sink["db"].execute("SELECT key, kind, value -> 'steps' FROM sessions ORDER BY key, ends").fetchall()
+def paths(database):
+    return select(database, "SELECT key, kind, value -> 'steps' FROM kafka_paths ORDER BY key, window_end")
 
 
 @pytest.fixture
-def collector(broker, sink, tmp_path, processes):
+def collector(broker, database, tmp_path, processes):
     """Starts the pipeline's collector on a topic. Static membership saves the wait for a killed member."""
 
     def start(topic):
         group = '"paths"', f'"{topic}", "group.instance.id": "only"'
         changes = ("localhost:9092", broker.address), ('"events"', f'"{topic}"'), group
-        command = [sys.executable, "-c", source("guide/pipeline.md", "# kafka_collector.py", *changes)]
-        processes.append(subprocess.Popen(command, env=environment(PYTHONSAFEPATH=""), cwd=tmp_path))
+        command = [sys.executable, "-c", source("guide/kafka.md", "# kafka_collector.py", *changes)]
+        processes.append(subprocess.Popen(command, env=environment(DATABASE_URL=database), cwd=tmp_path))
         return processes[-1]
 
     return start
 
 
-def wait_for_paths(sink, process, expected):
-    until(lambda: paths(sink) == expected or process.poll() is not None, lambda: paths(sink))
-    assert paths(sink) == expected
+def wait_for_paths(database, process, expected):
+    until(lambda: paths(database) == expected or process.poll() is not None, lambda: paths(database))
+    assert paths(database) == expected
 
 
-def test_the_pipeline_stores_the_paths_of_an_idle_topic(broker, sink, collector):
-    """The producer needs no flush, and its key keeps each order in one partition."""
+def test_the_pipeline_stores_the_paths_of_an_idle_topic(broker, database, collector):
+    """The producer needs no flush, and its key sends each order to the partition that kafka-python chooses."""
     broker.create("orders", 4, message_timestamp_type="LogAppendTime")
     changes = ("localhost:9092", broker.address), ('"events"', '"orders"')
-    script = source("guide/pipeline.md", "# kafka_service.py", *changes)
+    script = source("guide/kafka.md", "# kafka_service.py", *changes)
     script += "producer.list_topics('orders')\n"  # A slow connection must not make the events late.
     script += "for step in ('placed', 'paid'): record(7, step); record(8, step)"
     subprocess.run([sys.executable, "-P", "-c", script], env=environment(), check=True)
-    wait_for_paths(sink, collector("orders"), [(order, "early", ["placed", "paid"]) for order in "78"])
+    wait_for_paths(database, collector("orders"), [(order, "early", ["placed", "paid"]) for order in "78"])
+    assert dict(select(database, "SELECT key, partition FROM kafka_paths")) == {"7": 3, "8": 3}
 
 
 @pytest.mark.parametrize("restart", [False, True])
-def test_a_session_that_changes_after_an_early_pane_leaves_no_stale_row(broker, sink, collector, restart):
-    """One session grows, one moves its start, and two merge. The producers' clocks are up to 8 s ahead."""
+def test_a_session_that_changes_after_an_early_pane_leaves_no_stale_row(broker, database, collector, restart):
+    """One session grows, one moves its start, two merge, and one is corrected. The producers' clocks are up to 8 s ahead."""
     topic, begin = f"orders-{restart}", now() - HOUR
     broker.create(topic)
 
@@ -188,7 +190,7 @@ def test_a_session_that_changes_after_an_early_pane_leaves_no_stale_row(broker, 
     first = [("grows", 0), ("merges", 0), ("merges", 8), ("moves", 3)]
     send(0, *first)
     process = collector(topic)
-    wait_for_paths(sink, process, [(order, "early", [s]) for order, s in first])
+    wait_for_paths(database, process, [(order, "early", [s]) for order, s in first])
     if restart:
         until(lambda: broker.positions(topic, topic) == [len(first)])
         process.kill()
@@ -197,20 +199,25 @@ def test_a_session_that_changes_after_an_early_pane_leaves_no_stale_row(broker, 
     if restart:
         process = collector(topic)
     whole = {"grows": [0, 2], "merges": [0, 4, 8], "moves": [1, 3]}
-    wait_for_paths(sink, process, [(order, "early", steps) for order, steps in whole.items()])
+    wait_for_paths(database, process, [(order, "early", steps) for order, steps in whole.items()])
     send(60, ("moves", 60))
     final = [(order, "on-time", steps) for order, steps in whole.items()]
-    wait_for_paths(sink, process, [*final, ("moves", "early", [60])])
+    wait_for_paths(database, process, [*final, ("moves", "early", [60])])
+    send(61, ("grows", 1))
+    corrected = ("grows", "early", [0, 1, 2])
+    wait_for_paths(database, process, [corrected, *final[1:], ("moves", "early", [60])])
 
 
-def test_the_order_of_writes_does_not_change_the_stored_sessions(sink):
-    """A partition's previous owner may write last. A final session stays even if a later session covers it."""
-    panes = [
-        Pane(7, datetime.fromtimestamp(start, UTC), datetime.fromtimestamp(end, UTC), 0, {"steps": i}, kind, i, ())
-        for i, (start, end, kind) in enumerate([(1, 6, "early"), (0, 6, "early"), (0, 6, "on-time"), (0, 9, "early")])
-    ]
-    for order in permutations(panes):
-        sink["db"].execute("DELETE FROM sessions")
-        for pane in order:
-            sink["store"](0, [pane])
-        assert paths(sink) == [("7", "on-time", 2), ("7", "early", 3)]
+def test_unpaid_orders_are_found_on_an_idle_partition(broker, database, collector):
+    """The unpaid order never gets an on-time row, whereas an on-time row of a paid order lacks the payment."""
+    broker.create("unpaid", 2)
+    steps = [(0, "unpaid", "placed", 30), (1, "slow", "placed", 30), (1, "slow", "paid", 20), (1, "young", "placed", 1)]
+    events = []
+    for partition, order, step, age in steps:
+        ms = now() - age * MINUTE
+        events.append(Event(partition, {"flocktime": str(Timestamp(1000 * ms)), "order": order, "step": step}, ms))
+    broker.send("unpaid", events)
+    final = [("slow", "on-time", ["placed"]), ("slow", "on-time", ["paid"])]
+    idle = [("unpaid", "early", ["placed"]), ("young", "early", ["placed"])]
+    wait_for_paths(database, collector("unpaid"), final + idle)
+    assert select(database, source("guide/stream-recipes.md", "bool_or")) == [("unpaid",)]

@@ -1,6 +1,7 @@
 """The programs of the pipeline guide, extracted from the page and run with the reference's ACL rules."""
 
 import json
+import shlex
 import socket
 import sqlite3
 import subprocess
@@ -9,31 +10,38 @@ from contextlib import ExitStack, closing
 from select import select
 
 import httpx
+import psycopg
 import pytest
 
 import flocktime.stream as fs
-from flocktime import Timestamp
-from tests.docs.pages import recipe, source
+from flocktime import Clock, Timestamp
+from flocktime.stream.redis import Writer
+from tests.docs.pages import source
 from tests.redis_streams import collecting
 from tests.redis_streams.server import PROGRAM, Server
 from tests.support import environment
 
 pytestmark = pytest.mark.processes
 GUIDE = "guide/pipeline.md"
+POOL = """
+from multiprocessing import Pool
+from service import events
+
+def pack(order):
+    events.push({"order": order, "step": "packed"})
+    events.flush()
+
+if __name__ == "__main__":
+    with Pool(2) as pool:
+        pool.map(pack, range(100))
+"""
 
 
 @pytest.fixture(autouse=True)
 def files(tmp_path, monkeypatch):
     monkeypatch.chdir(tmp_path)
-    for name in ("service.py", "collector.py", "sink.py", "latency.py", "app.py", "pool.py"):
+    for name in ("service.py", "collector.py", "app.py"):
         (tmp_path / name).write_text(source(GUIDE, f"# {name}\n"))
-
-
-@pytest.fixture
-def sink():
-    names = recipe(GUIDE, "# sink.py\n")
-    with closing(names["db"]):
-        yield names
 
 
 @pytest.fixture
@@ -50,9 +58,9 @@ def server():
 def python(server):
     """Starts Python with the ``REDIS_URL`` of a user."""
 
-    def start(user, *arguments, **options):
+    def start(user, *arguments, database="results.db", **options):
         url = server.url.replace("//", f"//{user}:{user.upper()}_PASSWORD@")
-        variables = environment(REDIS_URL=url, PYTHONSAFEPATH="")
+        variables = environment(REDIS_URL=url, DATABASE_URL=database, PYTHONSAFEPATH="")
         process = stack.enter_context(subprocess.Popen([sys.executable, *arguments], env=variables, **options))
         stack.callback(process.kill)
         return process
@@ -61,12 +69,18 @@ def python(server):
         yield start
 
 
-def rows():
+def rows(table="paths"):
     """The committed keys and values."""
     with closing(sqlite3.connect("results.db", timeout=60)) as db:
-        return [
-            (key, json.loads(value)) for key, value in db.execute("SELECT key, value FROM panes ORDER BY key, starts")
-        ]
+        if not db.execute("SELECT 1 FROM sqlite_master WHERE name = ?", [table]).fetchall():
+            return []
+        return [(key, json.loads(value)) for key, value in db.execute(f"SELECT key, value FROM {table} ORDER BY key")]
+
+
+def add(server, ms, event, delay_ms=0):
+    """Add an entry, as if Redis's clock showed ``ms + delay_ms``."""
+    fields = {"flocktime": str(Timestamp(1000 * ms)), "json": json.dumps(event)}
+    server.client.xadd("events", fields, id=f"{ms + delay_ms}-*")
 
 
 def wait_until(condition, collector):
@@ -74,10 +88,14 @@ def wait_until(condition, collector):
     assert collector.poll() is None
 
 
-def test_a_service_and_a_collector_take_at_most_ten_lines():
-    """Imports, comments and the sink do not count."""
-    lines = (source(GUIDE, "# service.py\n") + source(GUIDE, "# collector.py\n")).splitlines()
-    assert len([line for line in lines if line and not line.startswith(("#", "import ", "from "))]) <= 10
+@pytest.mark.parametrize(
+    ("page", "name", "most"),
+    [(GUIDE, "service.py", 4), (GUIDE, "collector.py", 8), ("guide/kafka.md", "kafka_collector.py", 8)],
+)
+def test_the_programs_are_short(page, name, most):
+    """A collector includes its sink. Imports and comments do not count."""
+    lines = source(page, f"# {name}\n").splitlines()
+    assert len([line for line in lines if line and not line.startswith(("#", "import ", "from "))]) <= most
 
 
 def test_the_program_of_the_readme_prints_a_path(python, server):
@@ -88,14 +106,19 @@ def test_the_program_of_the_readme_prints_a_path(python, server):
     assert program.stdout.readline() == b"7 {'steps': ['paid']}\n"
 
 
-def test_the_query_on_kafka_differs_only_in_lateness():
-    """The guide promises this single difference."""
-    lines = source(GUIDE, "# collector.py\n", (", lateness=300", "")).splitlines()
-    stream, paths = (line for line in lines if "fs." in line)
-    assert f"{stream}\n{paths}\n" in source(GUIDE, "# kafka_collector.py\n")
+def query_of(program):
+    return program[program.index("stream = ") : program.index("source = ")]
 
 
-def test_the_first_programs_store_a_path(python, server, sink):
+def test_the_query_is_the_same_text_on_redis_and_kafka():
+    """It includes the filter and the corrections."""
+    query = query_of(source(GUIDE, "# collector.py\n"))
+    assert query == query_of(source("guide/kafka.md", "# kafka_collector.py\n"))
+    assert ".filter(" in query
+    assert "lateness=300, late=fs.Every(1)" in query
+
+
+def test_the_first_programs_store_a_path(python, server):
     """The script needs no flush, and the query's group shows the lag."""
     script = "from service import record; record(7, 'placed'); record(7, 'paid')"
     assert source(GUIDE, script)
@@ -107,36 +130,52 @@ def test_the_first_programs_store_a_path(python, server, sink):
     assert server.client.xinfo_groups("events")[0]["name"] == b"flocktime:paths"
 
 
-def test_where_omits_other_events_silently(python, server, sink):
+def test_the_second_query_omits_other_events_silently(python, server):
     """The entries are two minutes old, so their window closes at once."""
     ms = 1000 * (server.client.time()[0] - 120)
     for event in ({"order": 7, "step": "paid"}, {"route": "/pay", "ms": 31}, {"route": "/pay", "ms": 31}):
-        server.client.xadd("events", {"flocktime": str(Timestamp(1000 * ms)), "json": json.dumps(event)}, id=f"{ms}-*")
-    collector = python("collector", "latency.py", stderr=subprocess.PIPE)
-    wait_until(rows, collector)
+        add(server, ms, event)
+    program = source(GUIDE, "# collector.py\n", ("paths", "latency"))
+    program = program.replace(query_of(program), source(GUIDE, "latency = "))
+    collector = python("collector", "-c", program, stderr=subprocess.PIPE)
+    wait_until(lambda: rows("latency"), collector)
     collector.terminate()
     assert collector.communicate(timeout=60)[1] == b""
-    assert rows() == [("/pay", {"n": 2, "p95": 31})]
+    assert rows("latency") == [("/pay", {"n": 2, "p95": 31})]
 
 
-@pytest.mark.parametrize("by", ["order", None])
-def test_the_sink_is_right_after_repeats_and_merged_sessions(sink, by):
-    """A crash after any pane, and a restart from any earlier pane, leave the same table."""
-    steps = [("placed", 0, 0), ("sent", 8, 8), ("paid", 4, 20), ("packed", 6, 21), ("returned", 60, 60)]
-    events = [
-        {"order": 7, "step": step, "at": Timestamp(at * 10**6), "arrival": Timestamp(arrival * 10**6)}
-        for step, at, arrival in steps
-    ]
-    stream = fs.Stream(time="at", arrival="arrival", max_delay=2)
-    panes = list(stream.window(fs.Session(5), by=by, lateness=300).agg(steps=fs.collect("step")).run(events))
-    assert [len(pane.replaces) for pane in panes] == [0, 0, 2, 1, 0]
-    sink["db"].execute("PRAGMA synchronous = OFF")
-    for crash in range(len(panes) + 1):
-        for checkpoint in range(crash + 1):
-            sink["db"].execute("DELETE FROM panes")
-            for pane in panes[:crash] + panes[checkpoint:]:
-                sink["store"]("paths", pane)
-            assert [value["steps"] for _, value in rows()] == [["placed", "paid", "packed", "sent"], ["returned"]]
+def test_a_delayed_event_merges_two_rows_in_postgresql(python, server, postgres):
+    """Only ``DATABASE_URL`` differs. The payment arrives after the sessions before and after it have closed."""
+    url, ms = f"postgresql://postgres@/postgres?host={postgres}", 1000 * (server.client.time()[0] - 120)
+    add(server, ms, {"order": 7, "step": "placed"})
+    add(server, ms + 8000, {"order": 7, "step": "sent"})
+    add(server, ms + 4000, {"order": 7, "step": "paid"}, delay_ms=30_000)
+    collector = python("collector", "collector.py", database=url)
+    with psycopg.connect(url, autocommit=True) as db:
+        wait_until(lambda: db.execute("SELECT to_regclass('paths')").fetchone()[0], collector)
+        expected = [("7", ["placed", "paid", "sent"])]
+        wait_until(lambda: db.execute("SELECT key, value -> 'steps' FROM paths").fetchall() == expected, collector)
+        db.execute("DROP TABLE paths")
+
+
+@pytest.mark.parametrize("stream", ["events", "new-events"])
+def test_the_recovery_after_redis_was_a_year_ahead(server, collect, stream):
+    """A new name does not help, but the reference's command does, and so does a new stream."""
+    client = server.client
+    query = fs.Stream(time="flocktime", max_delay=0).window(fs.Tumbling(0.05), lateness=300).agg(n=fs.count())
+    add(server, 1000 * (client.time()[0] + 365 * 86_400), {})
+    running, switched = (Writer(client, key, clock=Clock()) for key in ("events", "new-events"))
+    running.push({})
+    running.flush()
+    for name in ("paths", "renamed"):
+        stuck = collect(query, name=name)
+        stuck.until(lambda stuck=stuck: stuck.asides).stop()
+        assert [aside.reason for aside in stuck.asides] == ["late"]
+    if stream == "events":
+        command = source("reference/redis.md", "DEL events", ('redis-cli -u "$REDIS_URL"', ""))
+        assert client.execute_command(*shlex.split(command)) == 2
+    (running if stream == "events" else switched).push({})
+    assert collect(query, stream=stream, name="paths").reach(1).asides == []
 
 
 def test_fastapi_loses_no_event_on_sigterm(python, server):
@@ -156,8 +195,9 @@ def test_fastapi_loses_no_event_on_sigterm(python, server):
     assert server.client.xlen("events") == 3
 
 
-def test_a_pool_loses_no_event(python, server):
+def test_a_pool_loses_no_event(python, server, tmp_path):
     """Each task's event is stored once, although the pool terminates its workers."""
+    (tmp_path / "pool.py").write_text(POOL)
     assert python("service", "pool.py").wait(60) == 0
     assert sorted(json.loads(fields[b"json"])["order"] for _, fields in server.client.xrange("events")) == list(
         range(100)

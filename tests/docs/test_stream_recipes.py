@@ -1,0 +1,79 @@
+"""The recipes of ``docs/guide/stream-recipes.md``. ``tests/kafka/test_document.py`` tests the recipe that needs a broker."""
+
+import math
+
+import psycopg
+import pytest
+
+import flocktime.stream as fs
+from tests.docs.pages import recipe, source
+
+PAGE = "guide/stream-recipes.md"
+STREAM = fs.Stream(time="at", unit="s")
+
+
+@pytest.fixture
+def store(postgres):
+    """Stores a query's results for each list of records as one partition, and returns a connection."""
+    url = f"postgresql://postgres@/postgres?host={postgres}"
+
+    def store(name, query, partitions):
+        with fs.Table(url, name, run="recipes") as table:
+            for partition, records in enumerate(partitions):
+                table.write((partition, list(query.run(records))))
+        return db
+
+    with psycopg.connect(url, autocommit=True) as db:
+        yield store
+        db.execute("DROP TABLE IF EXISTS latency, minutes")
+
+
+def test_top_n_adds_up_the_partitions(store):
+    """The busiest route is in no partition's top three, so sorting the rows misses it. Each minute has its own ranking."""
+    counts = [{"spread": 6, "a": 11, "b": 9, "c": 8}, {"spread": 6, "d": 10, "e": 7, "f": 7}]
+    partitions = [[{"at": 0, "route": route} for route, n in each.items() for _ in range(n)] for each in counts]
+    partitions[0].append({"at": 60, "route": "a"})
+    db = store("latency", STREAM.window(fs.Tumbling(60), by="route").agg(n=fs.count()), partitions)
+    assert ("spread",) not in db.execute("SELECT key FROM latency ORDER BY value -> 'n' DESC LIMIT 3").fetchall()
+    top = db.execute(source(PAGE, "row_number")).fetchall()
+    assert top == [(0, "spread", 12), (0, "a", 11), (0, "d", 10), (60, "a", 1)]
+
+
+def test_the_p95_covers_all_partitions(store, rng):
+    """The values that three partitions collect give the quantile of all records, without missing values and NaN."""
+    records = [{"at": at, "ms": rng.choice([rng.random(), 0.5, None, math.nan])} for at in range(300)]
+    records += [{"at": 300, "ms": None}, {"at": 360, "ms": math.nan}]
+    minutes = STREAM.window(fs.Tumbling(60))
+    expected = {pane.start: pane.value["p95"] for pane in minutes.agg(p95=fs.quantile("ms", 0.95)).run(records)}
+    db = store("minutes", minutes.agg(ms=fs.collect("ms")), [records[partition::3] for partition in range(3)])
+    assert dict(db.execute(source(PAGE, "percentile_cont")).fetchall()) == pytest.approx(expected)
+
+
+def documented_revenue():
+    return STREAM.window(fs.Tumbling(60)).agg(revenue=recipe(PAGE, "revenue = ")["revenue"])
+
+
+def revenue_with_a_remembering_filter():
+    seen = set()
+
+    def is_new(event):
+        was_seen = event["id"] in seen
+        seen.add(event["id"])
+        return not was_seen
+
+    return STREAM.filter(is_new).window(fs.Tumbling(60)).agg(revenue=fs.sum("cents"))
+
+
+@pytest.mark.parametrize(
+    ("new_query", "restarted", "replayed"),
+    [(documented_revenue, [200], [200]), (revenue_with_a_remembering_filter, [300], [])],
+)
+def test_only_the_recipe_removes_duplicates_after_restarts_and_replays(new_query, restarted, replayed):
+    """There are two payments of 100 cents, and a copy of the first arrives after the checkpoint."""
+    payments = [{"at": number, "id": number, "cents": 100} for number in (1, 2, 1)]
+    query = new_query()
+    run = query.start()
+    run.feed(payments[:2])
+    successor = new_query().start(state=run.save())
+    assert [pane.value["revenue"] for pane in successor.panes(payments[2:])] == restarted
+    assert [pane.value["revenue"] for pane in query.run(payments)] == replayed
