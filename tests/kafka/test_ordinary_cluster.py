@@ -215,7 +215,7 @@ def test_sigterm_commits_and_leaves_the_group(broker: Broker, settings: Settings
     assert members(broker, settings) == 0
 
 
-def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings) -> None:
+def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings, monkeypatch: Any) -> None:
     """With the documented function, the step in progress is acknowledged, and the thread ends."""
     del settings.config["group.instance.id"]
     broker.create(settings.topic)
@@ -225,7 +225,14 @@ def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings) -> 
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        task = asyncio.create_task(names["count"](lambda *_: loop.call_soon_threadsafe(task.cancel)))
+        write = fs.Table.write
+
+        def write_and_cancel(table: fs.Table, result: Any) -> None:
+            write(table, result)
+            loop.call_soon_threadsafe(task.cancel)
+
+        monkeypatch.setattr(fs.Table, "write", write_and_cancel)
+        task = asyncio.create_task(names["count"](":memory:"))
         await asyncio.wait([task])
 
     asyncio.run(main())

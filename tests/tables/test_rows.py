@@ -67,6 +67,24 @@ def test_any_result_is_stored(database):
     assert price in database.sql("SELECT CAST(value AS text) FROM results")[0][0]
 
 
+def test_results_of_pandas_keep_their_labels(database):
+    """``apply`` often returns a series or an array."""
+    import pandas as pd
+
+    days = pd.to_datetime(["2026-01-01"]).to_numpy("datetime64[ns]")
+    database.table().write(pane("a", top=pd.Series([*"aab"]).value_counts(), none=pd.NaT, days=days))
+    assert database.rows() == [("a", {"top": {"a": 2, "b": 1}, "none": None, "days": ["2026-01-01T00:00:00"]})]
+
+
+def test_a_signal_handler_can_close_the_table(database, monkeypatch):
+    """The write that it has interrupted is completed."""
+    table = database.table()
+    execute = table._database.execute
+    monkeypatch.setattr(table._database, "execute", lambda statements: table.close() or execute(statements))
+    table.write(pane("a"))
+    assert database.keys() == ["a"]
+
+
 @pytest.mark.parametrize(("unit", "per_second"), [("s", 1), ("s", 1.01), ("ns", 10**9)])
 def test_a_displaced_collector_changes_nothing(database, unit, per_second, caplog):
     """Sessions have grown and merged since. Bounds compare as numbers, although "9" sorts after "10"."""

@@ -14,10 +14,10 @@ def raise_interrupt(error: Exception) -> None:
     trace = error.__traceback__
     while trace is not None:
         frame, trace = trace.tb_frame, trace.tb_next
-        caller, code = frame.f_back, frame.f_code
+        caller, code, variables = frame.f_back, frame.f_code, frame.f_locals
         count = code.co_argcount + code.co_kwonlyargcount + bool(code.co_flags & 4)  # 4: it has *arguments
         for name in code.co_varnames[:count]:
-            value = frame.f_locals.get(name)
+            value = variables.get(name)
             last = value[-1] if type(value) is tuple and value else value
             if caller is not None and last is caller:
                 raise error
