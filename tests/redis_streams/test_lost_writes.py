@@ -1,0 +1,140 @@
+"""An event is stored once, or the writer's log reports its loss. A real server is reset to its own earlier contents."""
+
+import copy
+import re
+from contextlib import suppress
+from itertools import count
+from random import Random
+
+import pytest
+
+from flocktime import Clock
+from flocktime.stream.redis import Writer, _chain, _sender
+from flocktime.stream.redis._chain import Chain
+from tests.redis_streams.collecting import PATIENCE_S, stored_events, wait_until
+
+
+def backup(client):
+    return {key: client.dump(key) for key in client.keys()}  # noqa: SIM118  # a command of Redis
+
+
+def restore(client, contents):
+    with client.pipeline() as transaction:
+        transaction.flushdb()
+        for key, value in contents.items():
+            transaction.restore(key, 0, value)
+        transaction.execute()
+
+
+def reported_losses(caplog):
+    return [int(number) for number in re.findall(r"has lost (\d+)", caplog.text)]
+
+
+class FaultyRedis:
+    """Loses replies, delays and repeats commands, and fails over to a replica that lacks the latest writes."""
+
+    def __init__(self, client, random):
+        self.client, self.random = client, random
+        self.backups, self.in_flight, self.is_healthy = [backup(client)], [], False
+
+    def execute_command(self, *command, **options):
+        fault = None if self.is_healthy else self.random.choice([None] * 12 + ["delay", "reply"] * 2 + ["failover"])
+        if fault == "failover":
+            del self.backups[max(1, len(self.backups) - self.random.randrange(8)) :]
+            restore(self.client, self.backups[-1])
+            self.in_flight.clear()  # Those commands were sent to the former primary.
+        elif self.in_flight and self.random.random() < 0.5:
+            self.client.execute_command(*self.random.choice(self.in_flight))
+        self.in_flight.append(command)
+        if fault == "delay":
+            raise TimeoutError
+        reply = self.client.execute_command(*command, **options)
+        self.backups.append(backup(self.client))
+        if fault == "reply":
+            raise TimeoutError
+        return reply
+
+
+class Process:
+    """A writer's chain, the events that it has sent, and what it has logged after each of them."""
+
+    def __init__(self, chain):
+        self.chain, self.log_after = chain, {}
+
+    def append(self, events, caplog):
+        caplog.clear()
+        while True:
+            with suppress(TimeoutError):
+                self.chain.append([f"timestamp {event}" for event in events])
+                break
+        for log in self.log_after.values():
+            log += caplog.messages
+        self.log_after |= {event: [] for event in events}
+
+
+@pytest.mark.parametrize("resend", [False, True])
+@pytest.mark.parametrize("is_copied", [False, True])
+def test_random_histories(client, rng, campaign, caplog, resend, is_copied):
+    """No event is stored twice or lost silently. With ``resend``, a single writer whose key survives loses nothing."""
+    histories_with_losses = 0
+    for _ in range(500 if campaign else 15):
+        print("history", seed := rng.getrandbits(32))
+        random, numbers = Random(seed), count()
+        client.flushdb()
+        server = FaultyRedis(client, random)
+        processes = [Process(Chain(server, "events", resend))]
+        for _ in range(25):
+            process = random.choice(processes)
+            if is_copied and random.random() < 0.1:
+                processes.append(Process(copy.deepcopy(process.chain, {id(server): server})))
+            process.append([next(numbers) for _ in range(random.randrange(4))], caplog)
+        server.is_healthy = True
+        for process in processes:
+            process.append([], caplog)
+        stored = stored_events(client)
+        assert len(stored) == len(set(stored))
+        assert is_copied or stored == sorted(stored)
+        logs = {event: log for process in processes for event, log in process.log_after.items()}
+        for event in logs.keys() - stored:
+            assert logs[event]
+            if resend and not is_copied:
+                assert any("is gone" in line for line in logs[event])
+        histories_with_losses += any("has lost" in line for log in logs.values() for line in log)
+    assert histories_with_losses > 0
+
+
+@pytest.mark.parametrize(
+    ("resend", "keep_bytes", "survivors", "message"),
+    [
+        (False, 1000, [0], "Writer(resend=True)"),
+        (True, 1000, [0, 1, 2, 3], "which are sent again"),
+        (True, 130, [0, 2, 3], "only the latest 2"),
+    ],
+)
+def test_an_idle_writer_reports_the_exact_loss(client, caplog, monkeypatch, resend, keep_bytes, survivors, message):
+    """It needs no further push to notice, and sends again only what fits into its limit."""
+    monkeypatch.setattr(_sender, "CHECK_S", 0.01)
+    monkeypatch.setattr(_chain, "KEEP_BYTES", keep_bytes)
+    writer, backups = Writer(client, "events", clock=Clock(), resend=resend), []
+    for n in range(4):
+        writer.push({"n": n})
+        writer.flush(PATIENCE_S)
+        backups.append(backup(client))
+    restore(client, backups[0])
+    wait_until(lambda: message in caplog.text)
+    writer.push({"n": 4})
+    writer.flush(PATIENCE_S)
+    assert [event["n"] for event in stored_events(client)] == [*survivors, 4]
+    assert reported_losses(caplog) == [3]
+
+
+@pytest.mark.parametrize(("idle_s", "losses"), [(1, [1]), (86_400, [])])
+def test_a_missing_key_repeats_nothing(client, caplog, monkeypatch, idle_s, losses):
+    """The key may only have been evicted. If it was due to expire, nothing is logged."""
+    monkeypatch.setattr(_chain, "monotonic", lambda: 0)
+    chain = Chain(client, "events", resend=True)
+    chain.append(["timestamp 1"])
+    client.delete(chain.key)
+    monkeypatch.setattr(_chain, "monotonic", lambda: idle_s)
+    chain.append(["timestamp 2"])
+    assert (stored_events(client), reported_losses(caplog)) == ([1, 2], losses)
