@@ -183,3 +183,13 @@ def test_standard_values_and_built_in_folds_need_no_list(client, collect):
     fill(client, 1, ms=2)
     [pane] = collect(query).reach(3).panes
     assert (pane.key, pane.value["collect"]) == (key, [0.5, 0.5, 2])
+
+
+@pytest.mark.parametrize(("hours", "count"), [(23, 0), (25, 1)])
+def test_a_session_that_has_lasted_a_day_is_reported_once(client, collect, caplog, hours, count):
+    """The warning names the key that never pauses. Further checkpoints do not repeat it."""
+    fill(client, hours + 1, start=PAST - hours * 3_600_000, step=3_600_000, order="probe")
+    collect(fs.Stream().window(fs.Session(4 * 3600), by="order").agg(n=fs.count()))
+    for order in range(2):
+        wait_for_checkpoint(client, fill(client, 1, order=order))
+    assert caplog.text.count(f"the session of 'probe' has been open for {hours} hours") == count

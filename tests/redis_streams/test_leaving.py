@@ -1,6 +1,8 @@
 """A loop that ends early keeps its progress."""
 
 import asyncio
+import signal
+import subprocess
 from contextlib import aclosing, closing
 from itertools import islice
 from pathlib import PurePath
@@ -14,6 +16,121 @@ from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, 
 
 pytestmark = pytest.mark.processes
 OPTIONS = {"name": "test", "retention": None}
+PROGRAM = """
+import asyncio, os, signal, sys, threading, time
+import redis.asyncio
+from flocktime.stream import _stopping
+from flocktime.stream._saving import runs
+from flocktime.stream.redis import results, results_async
+from tests.redis_streams.collecting import COUNT, calls, set_constants
+
+set_constants(setattr, SAVE_EVERY_S=3600, GRACE_S=3600)
+client = redis.Redis.from_url(os.environ["REDIS_URL"], socket_timeout=3600)
+source = results(COUNT, client, "events", name="test", retention=None)
+
+def take(count):
+    for _ in range(count):
+        next(source)
+"""
+ASYNC_LOOP = """
+client = redis.asyncio.Redis.from_url(os.environ["REDIS_URL"], socket_timeout=3600)
+source = results_async(COUNT, client, "events", name="test", retention=None)
+
+async def main():
+    for _ in range(3):
+        await anext(source)
+
+asyncio.run(main())
+"""
+
+
+@pytest.fixture
+def run(python, client):
+    """Runs ``PROGRAM`` and further lines over nine windows. Returns the exit code, and the last line of stderr in a list."""
+    fill(client, 9, start=PAST, step=1000)
+
+    def run_lines(*lines):
+        process = python("-c", PROGRAM + "\n".join(lines), stderr=subprocess.PIPE)
+        errors = process.communicate(timeout=PATIENCE_S)[1]
+        return process.returncode, errors.splitlines()[-1:]
+
+    return run_lines
+
+
+def next_window(client):
+    """The number of the window with which a successor begins. The lease must be free."""
+    assert not client.hexists(CHECKPOINT, "owner")
+    with closing(results(COUNT, client, "events", **OPTIONS)) as panes:
+        return next(panes).start.second
+
+
+@pytest.mark.parametrize(
+    ("loop", "ending"),
+    [
+        ("take(3); raise OSError('the sink is down')", (1, ["OSError: the sink is down"])),
+        ("threading.Thread(target=take, args=[3]).start()", (0, [])),
+        (ASYNC_LOOP, (0, [])),
+    ],
+    ids=["error", "ended thread", "asyncio"],
+)
+def test_a_collector_in_a_variable_leaves_at_exit(run, client, loop, ending):
+    """Its successor neither waits nor repeats an acknowledged pane."""
+    assert run(loop) == ending
+    assert next_window(client) == 2
+
+
+def test_the_exit_does_not_save_under_a_running_thread(run, client):
+    """The thread could change the state during the save. Here, the main thread has started the loop."""
+    assert run(
+        "take(1); taken = threading.Event()",
+        "threading.Thread(target=lambda _: (take(2), taken.set(), time.sleep(3600)), args=[source], daemon=True).start()",
+        "taken.wait()",
+    ) == (0, [])
+    assert not client.hexists(CHECKPOINT, "state")
+
+
+def test_the_exit_of_a_forked_child_does_not_call_redis(run, client):
+    """The parent continues its loop, and leaves at its own exit."""
+    assert run(
+        "take(2); before = calls(client, 'eval')",
+        "if not os.fork(): sys.exit()",
+        "os.wait()",
+        "assert calls(client, 'eval') == before > 0",
+        "take(1)",
+    ) == (0, [])
+    assert next_window(client) == 2
+
+
+def test_sigterm_releases_the_lease_if_the_last_save_is_too_slow(run, client):
+    """The save never ends, so the successor repeats the output."""
+    assert run(
+        "_stopping.GRACE_S, _stopping.RELEASE_S = 0.05, 3600",
+        "take(3); runs.save = lambda *_, **__: time.sleep(3600)",
+        "signal.raise_signal(signal.SIGTERM); take(1)",
+    ) == (-signal.SIGTERM, [])
+    assert next_window(client) == 0
+
+
+def test_sigterm_ends_the_process_although_redis_hangs(run, client):
+    """Neither the save nor the release gets a reply."""
+    assert run(
+        "_stopping.GRACE_S = _stopping.RELEASE_S = 0.05",
+        "take(3); client.client_pause(3_600_000, all=False)",
+        "signal.raise_signal(signal.SIGTERM); take(1)",
+    ) == (-signal.SIGTERM, [])
+    assert client.hexists(CHECKPOINT, "owner")
+
+
+def test_with_asyncio_a_slow_last_save_is_completed(run, client):
+    """The event loop's clock advances by twice the time limit while the state is encoded."""
+    assert run(
+        "def slow_save(engine, repeat, save=runs.save):",
+        "    asyncio.get_running_loop().time = lambda: time.monotonic() + 7200",
+        "    return save(engine, repeat=repeat)",
+        "runs.save = slow_save",
+        ASYNC_LOOP,
+    ) == (0, [])
+    assert next_window(client) == 2
 
 
 @pytest.mark.parametrize("is_async", [False, True])
