@@ -1,6 +1,7 @@
 """The programs of the pipeline guide, extracted from the page and run with the reference's ACL rules."""
 
 import json
+import re
 import shlex
 import socket
 import sqlite3
@@ -19,7 +20,7 @@ from flocktime.stream.redis import Writer
 from tests.docs.pages import source
 from tests.redis_streams import collecting
 from tests.redis_streams.server import PROGRAM, Server
-from tests.support import environment
+from tests.support import ROOT, environment
 
 pytestmark = pytest.mark.processes
 GUIDE = "guide/pipeline.md"
@@ -128,6 +129,37 @@ def test_the_first_programs_store_a_path(python, server):
     assert rows() == [("7", {"steps": ["placed", "paid"]})]
     wait_until(lambda: server.client.xinfo_groups("events")[0]["lag"] == 0, collector)
     assert server.client.xinfo_groups("events")[0]["name"] == b"flocktime:paths"
+
+
+def test_the_unit_tests_need_no_server(python, server, tmp_path, monkeypatch):
+    """They pass, and the server in ``REDIS_URL`` receives no event."""
+    pytest.importorskip("fakeredis")
+    (tmp_path / "queries.py").write_text(
+        "import flocktime.stream as fs\n" + query_of(source(GUIDE, "# collector.py\n"))
+    )
+    (tmp_path / "test_paths.py").write_text(source(GUIDE, "pytest test_paths.py"))
+    monkeypatch.setenv("PYTEST_DISABLE_PLUGIN_AUTOLOAD", "1")
+    assert python("service", "-m", "pytest", "test_paths.py").wait(60) == 0
+    assert server.client.keys() == []
+
+
+def test_a_result_that_the_database_always_rejects_can_be_skipped(python, server):
+    """The failed collector releases its lease. With the guide's line, its successor stores the following result."""
+    ms = 1000 * (server.client.time()[0] - 120)
+    add(server, ms, {"order": 12, "step": "paid"})
+    collector = python("collector", "collector.py")
+    wait_until(rows, collector)
+    with closing(sqlite3.connect("results.db", timeout=60)) as db:
+        db.execute(
+            "CREATE TRIGGER rule BEFORE INSERT ON paths WHEN NEW.key = '13' BEGIN SELECT RAISE(ABORT, 'no'); END"
+        )
+    for order in (13, 14):
+        add(server, ms, {"order": order, "step": "paid"}, delay_ms=120_000)
+    assert collector.wait(60) == 1
+    assert not server.client.hexists("flocktime:checkpoint:{events}:paths", "owner")
+    (line,) = re.findall(r"`(if .*: continue)`", (ROOT / "docs" / GUIDE).read_text())
+    program = source(GUIDE, "# collector.py\n", ("table.write", f"{line}\n        table.write"))
+    wait_until(lambda: [key for key, _ in rows()] == ["12", "14"], python("collector", "-c", program))
 
 
 def test_the_second_query_omits_other_events_silently(python, server):
