@@ -1,4 +1,4 @@
-"""A private Redis server, and a proxy that loses replies. ``REDIS_SERVER`` selects another program, such as Valkey."""
+"""Private Redis servers, and a proxy that loses replies. ``REDIS_SERVER`` selects another program, such as Valkey."""
 
 from __future__ import annotations
 
@@ -30,6 +30,8 @@ def connect(url, **options):
 class Server:
     """A server on a free loopback port, for example ``with Server("--appendonly", "yes") as server``."""
 
+    READY = "Ready to accept connections"
+
     def __init__(self, *options):
         if PROGRAM is None:
             raise FileNotFoundError("redis-server is not installed: install it, or set REDIS_SERVER")
@@ -54,13 +56,13 @@ class Server:
 
     def start(self):
         """Start the server, or restart it with the same port and files. Return once it has loaded its data."""
-        command = [PROGRAM, "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, *self.options]
+        command = [*self._program(), "--bind", "127.0.0.1", "--port", self.port, "--dir", self.folder, *self.options]
         log = self.folder / "server.log"
         with log.open("w") as output:
             self.process = subprocess.Popen(list(map(str, command)), stdout=output, stderr=output)
         deadline = time.monotonic() + 60
         # Unlike a reply to PING, the log cannot come from another server that has taken the port.
-        while "Ready to accept connections" not in log.read_text():
+        while self.READY not in log.read_text():
             if self.process.poll() is not None or time.monotonic() > deadline:
                 raise RuntimeError(f"Redis did not start:\n{log.read_text()}")
             time.sleep(0.005)
@@ -71,6 +73,24 @@ class Server:
         if self.process is not None:
             self.process.kill()
             self.process.wait()
+
+    def _program(self):
+        return [PROGRAM]
+
+
+class Sentinel(Server):
+    """A Sentinel with default settings, which monitors a primary under the name ``shop``."""
+
+    READY = "+monitor master"
+
+    def __init__(self, primary):
+        super().__init__("--sentinel")
+        self._primary = primary
+
+    def _program(self):
+        settings = self.folder / "sentinel.conf"
+        settings.write_text(f"sentinel monitor shop 127.0.0.1 {self._primary.port} 1\n")
+        return [PROGRAM, settings]
 
 
 class Proxy:
