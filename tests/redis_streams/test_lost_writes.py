@@ -1,6 +1,7 @@
 """An event is stored once, or the writer's log reports its loss. A real server is reset to its own earlier contents."""
 
 import copy
+import logging
 import re
 from contextlib import suppress
 from itertools import count
@@ -138,3 +139,36 @@ def test_a_missing_key_repeats_nothing(client, caplog, monkeypatch, idle_s, loss
     monkeypatch.setattr(_chain, "monotonic", lambda: idle_s)
     chain.append(["timestamp 2"])
     assert (stored_events(client), reported_losses(caplog)) == ([1, 2], losses)
+
+
+def test_a_logging_handler_can_flush_the_report_of_a_loss(client, monkeypatch):
+    """The report comes from the writer's own thread, which must not wait for itself."""
+    writer = Writer(client, "events", clock=Clock())
+
+    class ToRedis(logging.Handler):
+        def emit(self, record):
+            if writer._senders[record.process]._chain.key in record.getMessage():
+                writer.push({"level": record.levelname})
+                writer.flush(0)
+
+    monkeypatch.setattr(logging.root, "handlers", [ToRedis()])
+    for _ in range(2):
+        client.flushdb()
+        writer.push({})
+        writer.flush(PATIENCE_S)
+    wait_until(lambda: stored_events(client) == [{}, {"level": "WARNING"}])
+
+
+def test_gevent_does_not_wait_for_an_idle_writer(python):
+    """A script can end with ``gevent.wait()``."""
+    program = """
+import gevent.monkey; gevent.monkey.patch_all()
+import os, flocktime, redis
+from flocktime.stream.redis import Writer
+writer = Writer(redis.Redis.from_url(os.environ["REDIS_URL"], socket_timeout=60), "events", clock=flocktime.Clock())
+writer.push({})
+writer.flush(60)
+assert gevent.wait(timeout=30)
+"""
+    pytest.importorskip("gevent")
+    assert python("-c", program).wait() == 0

@@ -12,7 +12,9 @@ from typing import Final
 from uuid import UUID
 
 from flocktime._backend import Timestamp
+from flocktime._common.errors import short_repr
 from flocktime._common.interrupts import raise_interrupt
+from flocktime.stream.columns import is_missing
 
 MAX_EVENT_BYTES: Final = 1024 * 1024
 #: ``pickle`` fails at a smaller depth than ``json``, so a deeper value in a window could prevent every checkpoint.
@@ -68,13 +70,13 @@ def _example_for(event: object) -> str:
 def _standard_form(value: object) -> object:
     if isinstance(value, Enum):
         return value.value
-    if isinstance(value, date | time):
+    if isinstance(value, date | time) and not is_missing(value):
         return value.isoformat()
     if isinstance(value, UUID | Timestamp) or (isinstance(value, Decimal) and value.is_finite()):
         return str(value)
     if is_dataclass(value) and not isinstance(value, type):
         return {field.name: getattr(value, field.name) for field in fields(value)}
-    raise TypeError(f"Object of type {type(value).__name__} is not JSON serializable")
+    raise TypeError(f"the {type(value).__name__} {short_repr(value)}")
 
 
 _encode: Final = json.JSONEncoder(separators=(",", ":"), allow_nan=False, default=_standard_form).encode
