@@ -3,6 +3,8 @@
 ``push``, ``pop`` and ``drain`` are timed in interleaved blocks with a queue of tuples ``(timestamp, event)``.
 A ``deque`` is listed only for comparison, because it is unbounded and cannot wait.
 
+For a ``pop`` that waits, two threads send one event back and forth. The figure is the CPU time of both threads per hand-over.
+
 The time of a batch excludes pushing and freeing its events. A second row includes unpacking and freeing, which take most of the
 time for both the buffer and the queue. Memory is the growth of resident memory per buffer, in a process that creates 32 buffers.
 
@@ -15,21 +17,21 @@ import sys
 import time
 from collections import deque
 from dataclasses import dataclass
-from functools import partial
+from itertools import repeat
 from queue import SimpleQueue
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 from benches.common.command import run
 from benches.python import buffer_forms as forms
 from benches.python import buffer_memory
 from tests.campaigns.common import timing
 from tests.campaigns.common.figures import Table
-from tests.campaigns.common.timing import TIMED_BY, Subject
+from tests.campaigns.common.timing import TIMED_BY, Subject, loop_of
 
 from flocktime import Clock, EventBuffer
 
 if TYPE_CHECKING:
-    from collections.abc import Sequence
+    from collections.abc import Iterator, Sequence
 
 __all__ = ["BARS", "speed"]
 
@@ -37,7 +39,10 @@ BUFFER, QUEUE, DEQUE = "EventBuffer", "SimpleQueue", "deque"
 CAPACITY, BATCH = 4096, 1000
 BLOCKS, BUDGET_S = 60, 90.0
 MEMORY_MIB = 4.0
+#: All loops push this object again and again.
+EVENT = object()
 STAMPED, GIVEN, DELAYED = "push and pop, stamped", "push and pop, timestamp given", "the same with a max_delay"
+WAITING = "push and a pop that waits"
 DRAINED, CONSUMED = f"{BATCH} into a list", f"{BATCH} one after the other, freed"
 
 
@@ -51,9 +56,10 @@ class Bar:
 
 
 BARS = (
-    Bar(STAMPED, 1.2),
+    Bar(STAMPED, 0.95),
     Bar(GIVEN, 1.2),
     Bar(DELAYED, None),
+    Bar(WAITING, 1.5),
     Bar(DRAINED, 3.0, faster=True),
     Bar(CONSUMED, None, faster=True),
 )
@@ -62,7 +68,12 @@ BARS = (
 def speed(*, seed: int, blocks: int = BLOCKS, budget_s: float = BUDGET_S) -> Table:
     """Measure all bars."""
     table = Table("buffer", "an event buffer beside a queue", {"blocks": blocks, "seed": seed, "capacity": CAPACITY})
-    subjects = _subjects()
+    subjects = [
+        *_of_buffer(),
+        *_of_queue(QUEUE, SimpleQueue, "put", "get_nowait"),
+        *_of_queue(DEQUE, deque, "append", "popleft"),
+        *_waiting(),
+    ]
     measured = timing.measure(subjects, blocks=blocks, budget_s=budget_s, seed=seed)
     for subject in subjects:
         table.add(subject.label, measured.ns(subject).median, "ns")
@@ -82,44 +93,48 @@ def speed(*, seed: int, blocks: int = BLOCKS, budget_s: float = BUDGET_S) -> Tab
     return table
 
 
-def _subjects() -> list[Subject]:
-    """Return all timed loops. They push the same object again and again."""
-    event, timestamp = object(), Clock().now()
-    found = [
-        _exchange(STAMPED, timing.push_and_pop, EventBuffer(CAPACITY), event),
-        _exchange(GIVEN, forms.given, EventBuffer(CAPACITY), event, timestamp),
-        _exchange(DELAYED, forms.given, EventBuffer(CAPACITY, max_delay=60), event, timestamp),
-    ]
-    for owner, put, get in _queues():
-        found.append(Subject(STAMPED, owner, forms.timestamped_pairs, (put, get, event, time.time_ns)))
-        found += [Subject(what, owner, forms.pairs, (put, get, event, timestamp)) for what in (GIVEN, DELAYED)]
-    events = [event] * BATCH
-    items = [(one, event) for one in Clock().now_many(BATCH)]
-    for what, by_batch, one_by_one in ((DRAINED, forms.batch, forms.singly),
-                                       (CONSUMED, forms.consumed_batch, forms.consumed_singly)):  # fmt: skip
+def _of_buffer() -> Iterator[Subject]:
+    for operation, push, max_delay in (
+        (STAMPED, "buffer.push(event)", None),
+        (GIVEN, "buffer.push(event, timestamp)", None),
+        (DELAYED, "buffer.push(event, timestamp)", 60),
+    ):
+        buffer = EventBuffer(CAPACITY, max_delay=max_delay)
+        loop = loop_of(f"{push}; buffer.pop()", buffer=buffer, event=EVENT, timestamp=Clock().now())
+        yield Subject(operation, BUFFER, loop)
+    for operation, take in (
+        (DRAINED, f"taken = buffer.drain({BATCH})"),
+        (CONSUMED, f"for timestamp, event in buffer.drain({BATCH}): pass"),
+    ):
         buffer = EventBuffer(CAPACITY)
-        found.append(Subject(what, BUFFER, by_batch, (forms.filling(buffer.push, events), buffer.drain, BATCH), BATCH))
-        for owner, put, get in _queues():
-            fill = partial(_fill_fresh, put, items)
-            found.append(Subject(what, owner, one_by_one, (fill, get, BATCH), BATCH))
-    return found
+        fill = loop_of("buffer.push(event)", buffer=buffer, event=EVENT)
+        yield Subject(operation, BUFFER, forms.refilled, (fill, loop_of(take, buffer=buffer), BATCH), BATCH)
 
 
-def _exchange(what: str, loop: Any, buffer: EventBuffer, *values: object) -> Subject:
-    return Subject(what, BUFFER, loop, (buffer.push, buffer.pop, *values))
+def _of_queue(owner: str, queue_type: type, put: str, get: str) -> Iterator[Subject]:
+    """The same operations on a queue whose methods have the names ``put`` and ``get``."""
+    names = {"event": EVENT, "timestamp": Clock().now(), "time": time, "repeat": repeat}
+    for operation, stamp in ((STAMPED, "time.time_ns()"), (GIVEN, "timestamp"), (DELAYED, "timestamp")):
+        loop = loop_of(f"queue.{put}(({stamp}, event)); queue.{get}()", queue=queue_type(), **names)
+        yield Subject(operation, owner, loop)
+    for operation, take in (
+        (DRAINED, f"taken = [queue.{get}() for _ in repeat(None, {BATCH})]"),
+        (CONSUMED, f"for _ in repeat(None, {BATCH}): timestamp, event = queue.{get}()"),
+    ):
+        queue = queue_type()
+        fill = loop_of(f"queue.{put}((timestamp, event))", queue=queue, **names)
+        yield Subject(operation, owner, forms.refilled, (fill, loop_of(take, queue=queue, **names), BATCH), BATCH)
 
 
-def _queues() -> list[tuple[str, Any, Any]]:
-    """Return a ``SimpleQueue``, to which the bars refer, and a ``deque``, which is faster but cannot wait."""
-    queue: SimpleQueue[Any] = SimpleQueue()
-    plain: deque[Any] = deque()
-    return [(QUEUE, queue.put, queue.get_nowait), (DEQUE, plain.append, plain.popleft)]
-
-
-def _fill_fresh(put: Any, items: Sequence[tuple[object, object]]) -> None:
-    """Put new tuples, as a producer does."""
-    for timestamp, event in items:
-        put((timestamp, event))
+def _waiting() -> Iterator[Subject]:
+    for owner, make, send, receive in (
+        (BUFFER, lambda: EventBuffer(CAPACITY), "outbox.push(event)", "inbox.pop(timeout=60)"),
+        (QUEUE, SimpleQueue, "outbox.put((time.time_ns(), event))", "inbox.get(timeout=60)"),
+    ):
+        there, back = make(), make()
+        ask = loop_of(f"{send}; {receive}", outbox=there, inbox=back, event=EVENT, time=time)
+        answer = loop_of(f"{receive}; {send}", outbox=back, inbox=there, event=EVENT, time=time)
+        yield Subject(WAITING, owner, forms.in_two_threads, (ask, answer), results=2)
 
 
 def _one(subjects: Sequence[Subject], operation: str, owner: str) -> Subject:

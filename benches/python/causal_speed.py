@@ -109,11 +109,10 @@ def _through_buffer(steps: Iterable[object], messages: Sequence[Message], held: 
     spent = 0
     for _ in steps:
         buffer = _holding(held)
-        push, pop, done = buffer.push, buffer.pop, buffer.done
         start = clock_ns()
         for log, position, after in messages:
-            push(None, log, position, after=after)
-            done(pop())  # type: ignore[arg-type]
+            buffer.push(None, log, position, after=after)
+            buffer.done(buffer.pop())  # type: ignore[arg-type]
         spent += clock_ns() - start
         assert buffer.stats().delivered == MESSAGES
     return spent

@@ -73,8 +73,8 @@ def _subjects(clock: Clock) -> list[Subject]:
     remote = Clock().now() + timedelta(seconds=-10)
     subjects = [TIME_NS]
     for owner, one in ((FLOCK, clock), (PLAIN, plain)):
-        subjects.append(Subject("now", owner, timing.call, (one.now,)))
-        subjects.append(Subject("update", owner, timing.call_with, (one.update, remote)))
+        subjects.append(Subject("now", owner, timing.loop_of("clock.now()", clock=one)))
+        subjects.append(Subject("update", owner, timing.loop_of("clock.update(remote)", clock=one, remote=remote)))
     return subjects
 
 

@@ -15,7 +15,7 @@ import time
 from collections.abc import Callable, Sequence
 from concurrent.futures import ProcessPoolExecutor
 from contextlib import ExitStack
-from functools import cache, partial
+from functools import cache
 from multiprocessing import get_context
 from statistics import median
 from typing import Any
@@ -63,7 +63,8 @@ def _requests_to_flask() -> Callable[[], Any]:
     threading.Thread(target=server.serve_forever, daemon=True).start()
     session = requests.Session()
     session.trust_env = False
-    return partial(session.get, f"http://127.0.0.1:{server.server_port}/")
+    url = f"http://127.0.0.1:{server.server_port}/"
+    return lambda: session.get(url)
 
 
 @cache
@@ -82,7 +83,8 @@ def _httpx_to_fastapi() -> Callable[[], Any]:
     listener.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
     server = uvicorn.Server(uvicorn.Config(app, log_level="warning", timeout_keep_alive=600))
     threading.Thread(target=server.run, args=([listener],), daemon=True).start()
-    return partial(httpx.Client(trust_env=False, timeout=60).get, f"http://127.0.0.1:{listener.getsockname()[1]}/")
+    client, url = httpx.Client(trust_env=False, timeout=60), f"http://127.0.0.1:{listener.getsockname()[1]}/"
+    return lambda: client.get(url)
 
 
 SET_UPS = {"nothing": None, "flocktime": flocktime.instrument, "Sentry": _sentry, "OpenTelemetry": _opentelemetry}

@@ -34,8 +34,8 @@ if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Iterator, Sequence
 
     Call = Callable[[], object]
-    #: The functions of a queue that put an item and wait for one.
-    Ends = tuple[Callable[[None], object], Callable[[], Any]]
+    #: Functions that put an item into a queue and wait for one. The baseline has such functions too, so their cost is subtracted.
+    Ends = tuple[Call, Callable[[], Any]]
 
 __all__ = ["measure"]
 
@@ -46,6 +46,13 @@ BUDGET_S = 15.0
 
 def _nothing() -> None:
     pass
+
+
+def _call(steps: Iterable[object], call: Call) -> int:
+    start = timing.clock_ns()
+    for _ in steps:
+        call()
+    return timing.clock_ns() - start
 
 
 @dataclass(frozen=True)
@@ -63,7 +70,7 @@ class Row:
     peer: Any
     baseline: Any = _nothing
     most: float | None = None
-    loop: Callable[..., int] = timing.call
+    loop: Callable[..., int] = _call
 
 
 def measure(*, seed: int, blocks: int) -> Table:
@@ -220,14 +227,14 @@ def _conversions() -> Iterator[Row]:
 def _waiting() -> Row:
     def buffer() -> Ends:
         made = EventBuffer(16)
-        return made.push, made.pop_async
+        return lambda: made.push(None), lambda: made.pop_async()  # noqa: PLW0108
 
     def queue() -> Ends:
         made = asyncio.Queue[None](16)
-        return made.put_nowait, made.get
+        return lambda: made.put_nowait(None), lambda: made.get()  # noqa: PLW0108
 
     def task_switch() -> Ends:
-        return lambda _: None, lambda: asyncio.sleep(0)
+        return lambda: None, lambda: asyncio.sleep(0)
 
     return Row("pop_async that waits", buffer, "asyncio.Queue", queue, task_switch, loop=_hand_over)
 
@@ -246,7 +253,7 @@ def _hand_over(steps: Iterable[object], make: Callable[[], Ends]) -> int:
         start = timing.clock_ns()
         for _ in range(count):
             await asyncio.sleep(0)
-            put(None)
+            put()
         await consumer
         return timing.clock_ns() - start
 

@@ -10,8 +10,7 @@ from dataclasses import dataclass
 from importlib import import_module, metadata
 from typing import TYPE_CHECKING, Any
 
-from tests.campaigns.common import timing
-from tests.campaigns.common.timing import Subject, clock_ns
+from tests.campaigns.common.timing import Subject, loop_of
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -98,48 +97,16 @@ def remark(one: Found) -> str:
     return f"{name} is {kind}. {'; '.join(remarks)}"
 
 
-# Loops for packages that leave the state, or the reading of the OS clock, to the caller.
-
-
-def _tick(steps: Iterable[object], state: Any, read_ns: Callable[[], int]) -> int:
-    start = clock_ns()
-    for _ in steps:
-        state = state.tick(read_ns() // 1_000_000)
-    return clock_ns() - start
-
-
-def _receive(steps: Iterable[object], state: Any, remote: object, read_ns: Callable[[], int], limit_ms: int) -> int:
-    start = clock_ns()
-    for _ in steps:
-        state = state.receive(remote, read_ns() // 1_000_000, limit_ms)
-    return clock_ns() - start
-
-
-def _compare(steps: Iterable[object], function: Callable[[Any, Any], object], a: object, b: object) -> int:
-    start = clock_ns()
-    for _ in steps:
-        function(a, b)
-    return clock_ns() - start
-
-
-def _attribute(steps: Iterable[object], value: Any) -> int:
-    """``value.bytes``, as UUIDs have it."""
-    start = clock_ns()
-    for _ in steps:
-        value.bytes  # noqa: B018
-    return clock_ns() - start
-
-
 def _hlcpy(owner: str, hlcpy: Any) -> list[Subject]:
     clock, remote = hlcpy.HLC.from_now(), hlcpy.HLC.from_now()
     a, b = hlcpy.HLC.from_now(), hlcpy.HLC.from_now()
     in_place = "changes the clock and returns nothing; reading the value is a second call"
     return [
-        Subject("now", owner, timing.call, (clock.sync,), note=in_place),
-        Subject("update", owner, timing.call_with, (clock.merge, remote), note=in_place),
-        Subject("less", owner, timing.less, (a, b)),
-        Subject("equal", owner, timing.equal, (a, b)),
-        Subject("to_bytes", owner, timing.call, (a.to_bytes,), note="8 bytes, milliseconds, little-endian"),
+        Subject("now", owner, loop_of("clock.sync()", clock=clock), note=in_place),
+        Subject("update", owner, loop_of("clock.merge(remote)", clock=clock, remote=remote), note=in_place),
+        Subject("less", owner, loop_of("a < b", a=a, b=b)),
+        Subject("equal", owner, loop_of("a == b", a=a, b=b)),
+        Subject("to_bytes", owner, loop_of("a.to_bytes()", a=a), note="8 bytes, milliseconds, little-endian"),
     ]
 
 
@@ -148,25 +115,30 @@ def _accordsync(owner: str, accordsync: Any) -> list[Subject]:
     remote = accordsync.Hlc.initial("node-2").tick(time.time_ns() // 1_000_000)
     a = state.tick(time.time_ns() // 1_000_000)
     b = a.tick(0)
+    tick = "state = state.tick(time.time_ns() // 1_000_000)"
+    receive = "state = state.receive(remote, time.time_ns() // 1_000_000, 500)"
+    compare = "compare_hlc(a, b)"
     state_note = "the caller reads the OS clock and keeps the state; no lock"
     return [
-        Subject("now", owner, _tick, (state, time.time_ns), note=state_note),
-        Subject("update", owner, _receive, (state, remote, time.time_ns, 500), note=state_note),
-        Subject("less", owner, _compare, (accordsync.compare_hlc, a, b), note="compare_hlc(a, b)"),
-        Subject("equal", owner, timing.equal, (a, b)),
-        Subject("hash", owner, timing.call_with, (hash, a)),
-        Subject("to_bytes", owner, timing.call, (a.encode,), note="text"),
+        Subject("now", owner, loop_of(tick, state=state, time=time), note=state_note),
+        Subject("update", owner, loop_of(receive, state=state, remote=remote, time=time), note=state_note),
+        Subject("less", owner, loop_of(compare, compare_hlc=accordsync.compare_hlc, a=a, b=b), note=compare),
+        Subject("equal", owner, loop_of("a == b", a=a, b=b)),
+        Subject("hash", owner, loop_of("hash(a)", a=a)),
+        Subject("to_bytes", owner, loop_of("a.encode()", a=a), note="text"),
     ]
 
 
 def _uuid7(owner: str, module: Any) -> list[Subject]:
     a, b = module.uuid7(), module.uuid7()
     return [
-        Subject("now", owner, timing.call, (module.uuid7,), note="a UUIDv7: milliseconds, counter, random bits"),
-        Subject("less", owner, timing.less, (a, b)),
-        Subject("equal", owner, timing.equal, (a, b)),
-        Subject("hash", owner, timing.call_with, (hash, a)),
-        Subject("to_bytes", owner, _attribute, (a,), note="the attribute .bytes"),
+        Subject(
+            "now", owner, loop_of("module.uuid7()", module=module), note="a UUIDv7: milliseconds, counter, random bits"
+        ),
+        Subject("less", owner, loop_of("a < b", a=a, b=b)),
+        Subject("equal", owner, loop_of("a == b", a=a, b=b)),
+        Subject("hash", owner, loop_of("hash(a)", a=a)),
+        Subject("to_bytes", owner, loop_of("a.bytes", a=a), note="the attribute .bytes"),
     ]
 
 

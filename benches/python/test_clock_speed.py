@@ -1,5 +1,8 @@
 """Speed of a clock's methods in both backends: ``pytest benches/python``."""
 
+# The lambdas make the lookup of each method part of the measurement, as it is in a program.
+# ruff: noqa: PLW0108
+
 from __future__ import annotations
 
 from datetime import timedelta
@@ -14,21 +17,21 @@ if TYPE_CHECKING:
 @pytest.mark.benchmark(group="now")
 def test_now(benchmark: BenchmarkFixture, clock: Any) -> None:
     """On the OS clock."""
-    assert benchmark(clock.now) is not None
+    assert benchmark(lambda: clock.now()) is not None
 
 
 @pytest.mark.benchmark(group="now, Python source")
 def test_now_on_a_python_source(benchmark: BenchmarkFixture, clock: Any) -> None:
     """With a Python function as the source, which the core calls for each reading."""
     own = type(clock)(source=lambda: 1_795_400_000_000_000_000)
-    assert benchmark(own.now) is not None
+    assert benchmark(lambda: own.now()) is not None
 
 
 @pytest.mark.benchmark(group="update, old remote")
 def test_update_with_an_old_timestamp(benchmark: BenchmarkFixture, clock: Any) -> None:
     """A received timestamp that is behind the clock, which is the usual case."""
     remote = type(clock)().now()
-    assert benchmark(clock.update, remote) > remote
+    assert benchmark(lambda: clock.update(remote)) > remote
 
 
 @pytest.mark.benchmark(group="now and update, remote ahead")
@@ -58,7 +61,7 @@ def test_update_refused(benchmark: BenchmarkFixture, clock: Any, timestamp: Any)
 def test_offset_of(benchmark: BenchmarkFixture, clock: Any) -> None:
     """Measure the offset of a remote timestamp."""
     remote = type(clock)().now()
-    assert benchmark(clock.offset_of, remote) is not None
+    assert benchmark(lambda: clock.offset_of(remote)) is not None
 
 
 @pytest.mark.benchmark(group="last")
@@ -71,17 +74,17 @@ def test_last(benchmark: BenchmarkFixture, clock: Any) -> None:
 @pytest.mark.benchmark(group="stats")
 def test_stats(benchmark: BenchmarkFixture, clock: Any) -> None:
     """Read all counters."""
-    assert benchmark(clock.stats).resets == 0
+    assert benchmark(lambda: clock.stats()).resets == 0
 
 
 @pytest.mark.benchmark(group="now_many(1000)")
 def test_now_many(benchmark: BenchmarkFixture, clock: Any) -> None:
     """Issue a thousand timestamps at once."""
-    assert len(benchmark(clock.now_many, 1000)) == 1000
+    assert len(benchmark(lambda: clock.now_many(1000))) == 1000
 
 
 @pytest.mark.benchmark(group="update_many of 1000")
 def test_update_many(benchmark: BenchmarkFixture, clock: Any) -> None:
     """Merge a thousand timestamps at once."""
     remotes = type(clock)().now_many(1000)
-    assert benchmark(clock.update_many, remotes) > remotes[-1]
+    assert benchmark(lambda: clock.update_many(remotes)) > remotes[-1]

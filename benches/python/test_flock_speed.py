@@ -12,7 +12,7 @@ from flocktime.cli.bench.command import VOTES
 @pytest.mark.benchmark(group="correction of 8 peers")
 def test_correction(benchmark, backend) -> None:
     """The step that each member takes once per second. One peer is an hour behind."""
-    assert benchmark(backend.correction, VOTES).outside == (*7 * [False], True)
+    assert benchmark(lambda: backend.correction(VOTES)).outside == (*7 * [False], True)
 
 
 def test_both_operations_against_both_bars() -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import copy
-import operator
 import pickle
 from datetime import timedelta
 from typing import TYPE_CHECKING, Any
@@ -16,7 +15,16 @@ if TYPE_CHECKING:
     from pytest_benchmark.fixture import BenchmarkFixture
 
 #: Each conversion with its inverse.
-FORMS = ("bytes", "hex", "str", "json", "int", "datetime", "uuid")
+FORMS = {
+    "bytes": (lambda ts: ts.to_bytes(), lambda cls, value: cls.from_bytes(value)),
+    "hex": (lambda ts: ts.to_hex(), lambda cls, value: cls.from_hex(value)),
+    "str": (lambda ts: ts.to_str(), lambda cls, value: cls.from_str(value)),
+    "json": (lambda ts: ts.to_json(), lambda cls, value: cls.from_json(value)),
+    "int": (lambda ts: ts.to_int(), lambda cls, value: cls.from_int(value)),
+    "datetime": (lambda ts: ts.to_datetime(), lambda cls, value: cls.from_datetime(value)),
+    "uuid": (lambda ts: ts.to_uuid(), lambda cls, value: cls.from_uuid(value, max_epoch=1)),
+}
+COMPARISONS = {"lt": lambda a, b: a < b, "eq": lambda a, b: a == b, "ge": lambda a, b: a >= b}
 
 
 @pytest.mark.benchmark(group="construct")
@@ -29,11 +37,11 @@ def test_construct(benchmark: BenchmarkFixture, timestamp: Any) -> None:
 
 
 @pytest.mark.benchmark(group="compare")
-@pytest.mark.parametrize("how", [operator.lt, operator.eq, operator.ge], ids=lambda how: str(how.__name__))
-def test_compare(benchmark: BenchmarkFixture, timestamp: Any, how: Any) -> None:
+@pytest.mark.parametrize("how", COMPARISONS)
+def test_compare(benchmark: BenchmarkFixture, timestamp: Any, how: str) -> None:
     """Two timestamps that differ only in the last bit."""
     other = type(timestamp)(timestamp.physical_us, timestamp.logical, node=timestamp.node + 1, epoch=timestamp.epoch)
-    assert benchmark(how, timestamp, other) is (how is operator.lt)
+    assert benchmark(COMPARISONS[how], timestamp, other) is (how == "lt")
 
 
 @pytest.mark.benchmark(group="sort 1000")
@@ -46,13 +54,13 @@ def test_sort(benchmark: BenchmarkFixture, clock: Any) -> None:
 @pytest.mark.benchmark(group="hash")
 def test_hash(benchmark: BenchmarkFixture, timestamp: Any) -> None:
     """As for a key of a dictionary."""
-    assert isinstance(benchmark(hash, timestamp), int)
+    assert isinstance(benchmark(lambda: hash(timestamp)), int)
 
 
 @pytest.mark.benchmark(group="attributes")
 def test_attributes(benchmark: BenchmarkFixture, timestamp: Any) -> None:
     """All four fields."""
-    fields = benchmark(operator.attrgetter("physical_us", "logical", "node", "epoch"), timestamp)
+    fields = benchmark(lambda: (timestamp.physical_us, timestamp.logical, timestamp.node, timestamp.epoch))
     assert fields == (1_795_400_000_123_456, 3, 0x2A, 1)
 
 
@@ -60,15 +68,16 @@ def test_attributes(benchmark: BenchmarkFixture, timestamp: Any) -> None:
 @pytest.mark.parametrize("form", FORMS)
 def test_encode(benchmark: BenchmarkFixture, timestamp: Any, form: str) -> None:
     """Each encoding."""
-    assert benchmark(getattr(timestamp, f"to_{form}")) is not None
+    encode, _ = FORMS[form]
+    assert benchmark(encode, timestamp) is not None
 
 
 @pytest.mark.benchmark(group="from_x")
 @pytest.mark.parametrize("form", FORMS)
 def test_decode(benchmark: BenchmarkFixture, timestamp: Any, form: str) -> None:
     """Each encoding, with all checks."""
-    options = {"max_epoch": timestamp.epoch} if form == "uuid" else {}
-    made = benchmark(getattr(type(timestamp), f"from_{form}"), getattr(timestamp, f"to_{form}")(), **options)
+    encode, decode = FORMS[form]
+    made = benchmark(decode, type(timestamp), encode(timestamp))
     assert made.physical_us == timestamp.physical_us
 
 
@@ -90,8 +99,9 @@ def test_refuse(benchmark: BenchmarkFixture, timestamp: Any) -> None:
 @pytest.mark.parametrize("what", ["difference", "sum"])
 def test_arithmetic(benchmark: BenchmarkFixture, timestamp: Any, what: str) -> None:
     """The difference of two timestamps, and the sum of a timestamp and a duration."""
-    other = timestamp if what == "difference" else timedelta(seconds=1)
-    assert benchmark(operator.sub if what == "difference" else operator.add, timestamp, other) is not None
+    second = timedelta(seconds=1)
+    operations = {"difference": lambda: timestamp - timestamp, "sum": lambda: timestamp + second}
+    assert benchmark(operations[what]) is not None
 
 
 @pytest.mark.benchmark(group="pickle and back")

@@ -42,7 +42,7 @@ def merge_and_collect(clock: Clock) -> None:
 
 
 def speed() -> float:
-    now = timer.Subject("now", bench.FLOCKTIME, timer.call, (Clock().now,))
+    now = timer.Subject("now", bench.FLOCKTIME, timer.loop_of("clock.now()", clock=Clock()))
     measured = timer.measure([now, bench.TIME_NS], blocks=60, budget_s=60, seed=1)
     return measured.ratio(now, bench.TIME_NS).median
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import asyncio
+import time
 from collections.abc import Callable, Iterator, Sequence
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack
@@ -10,7 +11,7 @@ from functools import partial
 from itertools import chain
 from queue import SimpleQueue
 from threading import Thread
-from time import monotonic, process_time, sleep, thread_time, time_ns
+from time import monotonic, process_time, sleep, thread_time
 from typing import Any
 
 from benches.python.pipeline import with_flocktime, with_stdlib
@@ -48,13 +49,13 @@ class Producer:
 
 def _start_buffers(producer: Producer, feeds: int) -> list[EventBuffer]:
     buffers = [with_flocktime.channel(CAPACITY) for _ in range(feeds)]
-    producer.start(buffers, EventBuffer.push, EventBuffer.close)
+    producer.start(buffers, lambda buffer, event: buffer.push(event), EventBuffer.close)
     return buffers
 
 
-def _start_queues(producer: Producer, feeds: int, now: Callable[[], object]) -> list[SimpleQueue[Any]]:
+def _start_queues(producer: Producer, feeds: int, put: Callable[..., object]) -> list[SimpleQueue[Any]]:
     queues = [SimpleQueue[Any]() for _ in range(feeds)]
-    producer.start(queues, lambda queue, event: queue.put((now(), event)), lambda queue: queue.put(None))
+    producer.start(queues, put, lambda queue: queue.put(None))
     return queues
 
 
@@ -68,7 +69,9 @@ def _buffers(producer: Producer, feeds: int, linger: float) -> list[Result]:
 
 
 def _iterables(producer: Producer, feeds: int, linger: float) -> list[Result]:
-    return _collect([iter(queue.get, None) for queue in _start_queues(producer, feeds, Clock().now)], linger)
+    clock = Clock()
+    queues = _start_queues(producer, feeds, lambda queue, event: queue.put((clock.now(), event)))
+    return _collect([iter(queue.get, None) for queue in queues], linger)
 
 
 async def _buffers_async(producer: Producer, feeds: int, linger: float) -> list[Result]:
@@ -77,17 +80,18 @@ async def _buffers_async(producer: Producer, feeds: int, linger: float) -> list[
 
 
 def _baseline(producer: Producer, feeds: int) -> list[Result]:
-    merged = with_stdlib.merge(_start_queues(producer, feeds, time_ns))
+    queues = _start_queues(producer, feeds, lambda queue, event: queue.put((time.time_ns(), event)))
+    merged = with_stdlib.merge(queues)
     return list(with_stdlib.windows(merged, WINDOW_S * 10**9))
 
 
 async def _baseline_async(producer: Producer, feeds: int) -> list[Result]:
-    call_soon = asyncio.get_running_loop().call_soon_threadsafe
+    loop = asyncio.get_running_loop()
     queues = [asyncio.Queue[Any]() for _ in range(feeds)]
     producer.start(
         range(feeds),
-        lambda index, event: call_soon(queues[index].put_nowait, (time_ns(), index, event)),
-        lambda index: call_soon(queues[index].put_nowait, None),
+        lambda index, event: loop.call_soon_threadsafe(queues[index].put_nowait, (time.time_ns(), index, event)),
+        lambda index: loop.call_soon_threadsafe(queues[index].put_nowait, None),
     )
     return await with_stdlib.collect_async(queues, WINDOW_S * 10**9)
 

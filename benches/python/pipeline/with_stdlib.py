@@ -4,11 +4,11 @@ from __future__ import annotations
 
 import asyncio
 import heapq
+import time
 from collections import defaultdict
 from collections.abc import Iterable, Iterator
 from operator import itemgetter
 from queue import SimpleQueue
-from time import time_ns
 from typing import Any
 
 from benches.python.pipeline.job import CAPACITY, QUANTILE, WINDOW_US, Event, Events, Result
@@ -23,7 +23,7 @@ def channel(_capacity: int) -> SimpleQueue[Any]:
 
 def produce(queue: SimpleQueue[Any], events: Events) -> None:
     for event in events:
-        queue.put((time_ns(), event))
+        queue.put((time.time_ns(), event))
     queue.put(None)
 
 
@@ -53,7 +53,7 @@ def _close(window: dict[str, list[float]]) -> Iterator[Result]:
 
 async def _produce_async(queue: asyncio.Queue[Any], index: int, events: Events) -> None:
     for event in events:
-        await queue.put((time_ns(), index, event))
+        await queue.put((time.time_ns(), index, event))
     await queue.put(None)
 
 

@@ -8,13 +8,14 @@ from __future__ import annotations
 
 import gc
 import random
-from collections.abc import Callable, Iterable, Sequence
+from collections.abc import Callable, Sequence
 from dataclasses import dataclass
 from itertools import repeat
+from operator import length_hint
 from statistics import quantiles
 from time import perf_counter_ns, thread_time_ns
+from timeit import Timer
 from types import FunctionType
-from typing import Any
 
 from flocktime._common.steady import monotonic
 from flocktime.cli._shared.console import without_garbage_collection
@@ -43,53 +44,14 @@ clock_ns: Callable[[], int] = thread_time_ns if TIMED_BY == "thread time" else p
 Loop = Callable[..., int]
 
 
-# The loops. What they call is a local name in each of them, so that no subject pays for a lookup that another one does not.
+def loop_of(statement: str, **names: object) -> Loop:
+    """Return a loop that runs a statement, with ``names`` as its local variables.
 
-
-def nothing(steps: Iterable[object]) -> int:
-    """An empty loop, which all others contain."""
-    start = clock_ns()
-    for _ in steps:
-        pass
-    return clock_ns() - start
-
-
-def call(steps: Iterable[object], function: Callable[[], object]) -> int:
-    start = clock_ns()
-    for _ in steps:
-        function()
-    return clock_ns() - start
-
-
-def call_with(steps: Iterable[object], function: Callable[[Any], object], argument: object) -> int:
-    start = clock_ns()
-    for _ in steps:
-        function(argument)
-    return clock_ns() - start
-
-
-def push_and_pop(
-    steps: Iterable[object], push: Callable[[Any], object], pop: Callable[[], object], event: object
-) -> int:
-    start = clock_ns()
-    for _ in steps:
-        push(event)
-        pop()
-    return clock_ns() - start
-
-
-def less(steps: Iterable[object], a: Any, b: Any) -> int:
-    start = clock_ns()
-    for _ in steps:
-        a < b  # noqa: B015
-    return clock_ns() - start
-
-
-def equal(steps: Iterable[object], a: object, b: object) -> int:
-    start = clock_ns()
-    for _ in steps:
-        a == b  # noqa: B015
-    return clock_ns() - start
+    Write the statement as a program does: ``buffer.push(event)`` can take longer than a call of a method that was bound before.
+    """
+    setup = "; ".join(f"{name} = _names[{name!r}]" for name in names)
+    timer = Timer(statement, setup, timer=clock_ns, globals={"_names": names})
+    return lambda steps: int(timer.timeit(length_hint(steps)))
 
 
 def with_own_code(loop: Loop, name: str) -> Loop:
@@ -119,7 +81,7 @@ class Subject:
         return f"{self.operation} of {self.owner}"
 
 
-EMPTY = Subject("empty loop", "the interpreter", nothing)
+EMPTY = Subject("empty loop", "the interpreter", loop_of("pass"))
 
 
 @dataclass(frozen=True, slots=True)

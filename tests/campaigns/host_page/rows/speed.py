@@ -29,12 +29,10 @@ def speed(options: Options) -> Table:
         remote = Clock().now() + timedelta(seconds=-10)  # of another node, and in the past
         clocks = {ON_PAGE: Clock.open(Path(directory, "page")), IN_MEMORY: Clock()}
         subjects = {
-            (operation, place): Subject(operation, place, form, values)
+            (operation, place): Subject(operation, place, timing.loop_of(statement, clock=clock, remote=remote))
             for place, clock in clocks.items()
-            for operation, form, values in (
-                ("now", timing.call, (clock.now,)), ("update", timing.call_with, (clock.update, remote)),
-            )
-        }  # fmt: skip
+            for operation, statement in (("now", "clock.now()"), ("update", "clock.update(remote)"))
+        }
         measured = timing.measure(list(subjects.values()), blocks=options.blocks, budget_s=BUDGET_S, seed=options.seed)
     for subject in subjects.values():
         table.add(subject.label, measured.ns(subject).median, "ns")
