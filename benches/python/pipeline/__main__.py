@@ -5,7 +5,8 @@ Producers in one process stamp events, without serialisation. A collector merges
 and a ratio is the median of the ratios within each turn. The table contains these measurements:
 
 - Three producers at full speed, with windows of 50 ms. The garbage collector runs for the whole pipeline, but not for single
-  stages. The stages need not add up to the whole: they never wait, and a query reads ``in_order`` faster than a loop does.
+  stages. The whole therefore takes somewhat longer than the sum of its stages, and the table contains that ratio. If the slowest
+  turn takes much longer than the fastest, the machine's speed changed: repeat the run before you publish its times.
 - One producer thread at full speed and at 2,000 events per second, with windows of 1 s, with and without ``linger``.
 - An idle merge of 1,000 event buffers.
 - ``save()`` with up to 100,000 open windows.
@@ -13,7 +14,7 @@ and a ratio is the median of the ratios within each turn. The table contains the
 
 A wrong result ends the benchmark with exit code 2.
 
-Takes 2 min. Needs Linux.
+Takes 3 min. Needs Linux.
 """
 
 from __future__ import annotations
@@ -23,6 +24,7 @@ import os
 import subprocess
 import sys
 from collections.abc import Sequence
+from operator import truediv
 from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
@@ -40,6 +42,8 @@ BASELINES = {"threads": "SimpleQueue", "asyncio": "asyncio.Queue"}
 LIVE_RATE, IDLE_BUFFERS = 2000, 1000
 #: The most memory with ten times the events, relative to the shorter run.
 MEMORY_LIMIT = 1.1
+#: A turn with three producers is so short that one slow second of the machine could decide a median of few turns.
+CPU_TURNS_FACTOR = 5
 
 
 class Case(NamedTuple):
@@ -86,9 +90,13 @@ def _add_cpu(table: Table, events: int, turns: int, seed: int) -> None:
         table.add(f"3 producers, {stage}: pure", median(ours[stage] for ours, _ in pure), "us")
         table.add(f"3 producers, {stage}: standard library", median(theirs[stage] for _, theirs in compiled), "us")
     for backend, costs in (("compiled", compiled), ("pure", pure)):
+        stages = [sum(cost for name, cost in ours.items() if not name.startswith("whole")) for ours, _ in costs]
         for mode, baseline in BASELINES.items():
             ratio = median(ours[f"whole, {mode}"] / theirs[f"whole, {mode}"] for ours, theirs in costs)
             table.add(f"3 producers, {backend} with {mode}, relative to {baseline}", ratio)
+            whole = [ours[f"whole, {mode}"] for ours, _ in costs]
+            table.add("  relative to the sum of its stages", median(map(truediv, whole, stages)))
+            table.add("  slowest turn, relative to the fastest", max(whole) / min(whole))
 
 
 def _add_case(table: Table, case: Case, events: int, turns: int, seed: int) -> None:
@@ -130,7 +138,7 @@ def measure(events: int, turns: int, seed: int) -> Table:
     if events < PRODUCERS or turns < 1:
         raise ValueError(f"--events must be at least {PRODUCERS} and --turns at least 1, not {events} and {turns}")
     table = Table("pipeline", "clock, buffer, order and windows", {"events": events, "turns": turns, "seed": seed})
-    _add_cpu(table, events, turns, seed)
+    _add_cpu(table, events, CPU_TURNS_FACTOR * turns, seed)
     for case in CASES:
         _add_case(table, case, events, turns, seed)
     for backend in BACKENDS:
@@ -142,7 +150,8 @@ def measure(events: int, turns: int, seed: int) -> Table:
             _add_memory(table, backend, mode, events, seed)
     table.remarks += [
         f"us: CPU time per event in all threads. Figures at {LIVE_RATE:,}/s exclude the producer's thread.",
-        f"Three producers run at full speed without linger. 'With linger' means linger={LINGER_S}.",
+        f"Three producers run {CPU_TURNS_FACTOR * turns} turns at full speed without linger.",
+        f"'With linger' means linger={LINGER_S}.",
         f"save(): CPU time with {len(STEPS)} events per window. Memory is measured in new interpreters.",
     ]
     return table
