@@ -152,3 +152,12 @@ def test_min_and_max() -> None:
     """The smallest and the greatest timestamp are equal."""
     assert plain(core.Timestamp.MIN) == plain(fallback.Timestamp.MIN)
     assert plain(core.Timestamp.MAX) == plain(fallback.Timestamp.MAX)
+
+
+def test_every_character_at_every_position() -> None:
+    """Both parsers accept the same ASCII characters at each position of the text, and raise the same error for the others."""
+    valid = str(flocktime.Timestamp.MIN)
+    for position in range(len(valid)):
+        for code in range(128):
+            text = valid[:position] + chr(code) + valid[position + 1 :]
+            on_both(lambda backend, text=text: str(backend.Timestamp.from_str(text)))
