@@ -45,3 +45,10 @@ def test_equal_results(votes: list[Any], options: dict[str, Any]) -> None:
 def test_equal_errors(votes: Any, options: dict[str, Any]) -> None:
     """Invalid arguments raise the same error."""
     on_both(lambda backend: tuple(backend.correction(votes, **options)))
+
+
+def test_results_have_the_same_class_and_fields() -> None:
+    """The compiled backend creates a complete ``Correction``, although it does not call the constructor."""
+    how, text = on_both(lambda backend: repr(backend.correction([(1.0, 2.0, None), (3, 4, 5)], rate_ppm=1.0)))
+    assert how == "returned"
+    assert text.startswith("Correction(offset_us=")
