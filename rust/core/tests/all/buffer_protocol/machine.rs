@@ -7,7 +7,8 @@ use super::state::{Cursor, Push, Read, Slot, State, Take};
 /// When a push gets its timestamp.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Timing {
-    /// After it has loaded `back`. One compare-and-swap then changes time and ticket.
+    /// After it has loaded `back`. One compare-and-swap then changes time and ticket. If the swap fails, the push keeps its
+    /// timestamp as long as it is greater than the time of `back`.
     Shipped,
     /// Before it claims the next slot.
     Early,
@@ -87,8 +88,11 @@ impl Machine {
                 state.producers[at].0 -= 1;
                 Push::Idle
             }
-            // No event is left, there is no room, or another thread was faster.
-            (_, Push::Idle | Push::Found(_) | Push::Timestamped(..)) => Push::Idle,
+            (_, Push::Lost(time)) if time > state.back.time => Push::Kept(state.back, time),
+            (_, Push::Kept(back, time)) if self.has_room(state, back) => Push::Timestamped(back, time),
+            (_, Push::Timestamped(_, time) | Push::Kept(_, time)) => Push::Lost(time),
+            // No event is left, there is no room, or another thread has a greater time.
+            (_, Push::Idle | Push::Found(_) | Push::Lost(_)) => Push::Idle,
         };
         state.producers[at].1 = next;
     }
@@ -179,6 +183,9 @@ impl Model for Machine {
             }),
             Property::sometimes("a claim fails because of another thread", |_, state: &State| {
                 state.producers.iter().any(|push| matches!(push.1, Push::Timestamped(back, _) if back != state.back))
+            }),
+            Property::sometimes("a push keeps its timestamp after a failed claim", |_, state: &State| {
+                state.producers.iter().any(|push| matches!(push.1, Push::Kept(..)))
             }),
             Property::sometimes("a written event waits for an unwritten one", |machine: &Self, state: &State| {
                 let from = state.front.ticket;

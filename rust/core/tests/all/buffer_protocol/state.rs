@@ -25,6 +25,10 @@ pub(crate) enum Push {
     /// Has found a free slot.
     HasSlot(Cursor),
     Timestamped(Cursor, u8),
+    /// Has lost a claim, and still has its time.
+    Lost(u8),
+    /// Has loaded `back` again, and found that its time is still greater.
+    Kept(Cursor, u8),
     /// Owns a slot.
     Claimed {
         ticket: u8,
@@ -148,8 +152,10 @@ impl State {
             match push {
                 Push::Idle => (),
                 Push::Found(back) | Push::HasSlot(back) => visit(&mut back.time),
-                Push::Timestamped(back, time) => [&mut back.time, time].into_iter().for_each(&mut visit),
-                Push::Claimed { time, .. } => visit(time),
+                Push::Timestamped(back, time) | Push::Kept(back, time) => {
+                    [&mut back.time, time].into_iter().for_each(&mut visit);
+                }
+                Push::Lost(time) | Push::Claimed { time, .. } => visit(time),
             }
         }
         for take in &mut self.consumers {
