@@ -8,7 +8,7 @@ windows() {
   build_wheel x86_64-pc-windows-gnu --release
   install_windows_python
   install_wheel x86_64-pc-windows-gnu x86_64-pc-windows-msvc "$work/windows/Lib/site-packages" tzdata
-  try_python Windows "$windows_python"
+  try_python Windows "$windows_python" tests/tables
 }
 
 install_windows_python() {

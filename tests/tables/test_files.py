@@ -1,0 +1,33 @@
+"""The paths and files of SQLite. On Windows, ``tmp_path`` has a drive letter, and an open file cannot be removed."""
+
+from pathlib import Path
+
+import pytest
+
+import flocktime.stream as fs
+from tests.tables.storage import in_sqlite, pane
+
+
+@pytest.mark.parametrize(
+    "spell",
+    [Path, str, Path.as_posix, lambda path: f"sqlite:///{path}", lambda path: f"sqlite:///{path.as_posix()}"],
+    ids=["path", "text", "slashes", "url", "url-with-slashes"],
+)
+def test_each_spelling_of_a_path_opens_the_same_file(spell, tmp_path):
+    """A drive letter is not taken for the scheme or the user of a URL."""
+    folder = tmp_path / "Zoë @ work"
+    folder.mkdir()
+    with fs.Table(spell(folder / "results.db"), "results") as table:
+        table.replace([pane("a")])
+    with in_sqlite(folder) as database:
+        assert database.keys() == ["a"]
+
+
+def test_the_file_can_be_removed_after_close(tmp_path):
+    """No connection and no write-ahead log remains, although the ``Table`` still exists."""
+    path = tmp_path / "results.db"
+    table = fs.Table(path, "results", run="test")
+    table.write(pane("a"))
+    table.close()
+    path.unlink()
+    assert list(tmp_path.iterdir()) == []
