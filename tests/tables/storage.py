@@ -63,6 +63,8 @@ def in_postgresql(host):
 
 @pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.processes)])
 def database(request, tmp_path):
+    if request.param == "postgresql":
+        pytest.importorskip("psycopg")  # Skip before the server starts: Wine would find the programs of Linux.
     opened = in_sqlite(tmp_path) if request.param == "sqlite" else in_postgresql(request.getfixturevalue("postgres"))
     with opened as database:
         yield database
