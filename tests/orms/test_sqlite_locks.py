@@ -112,6 +112,89 @@ def test_sqlalchemy_needs_no_lock_for_an_unchanged_value(base, new_session, obst
             assign(99)
 
 
+@pytest.mark.parametrize("write", ["add a key", "add a unique value", "insert many", "update a unique value"])
+def test_sqlalchemy_looks_for_tombstones_without_the_lock(base, new_session, write):
+    """Before the driver has begun a transaction, the search for tombstones blocks no other writer."""
+    m = declare(base)
+    session, locked = new_session(base), []
+    fill(session, m)
+
+    @sa.event.listens_for(session.bind, "before_cursor_execute")
+    def probe(_connection, _cursor, sql, *_):
+        if sql.startswith("SELECT"):
+            locked.append(is_locked(session.bind.url.database))
+
+    SQLALCHEMY_WRITES[write](session, m)
+    session.flush()
+    assert locked and not any(locked)
+
+
+@pytest.mark.parametrize(("kind", "value"), [(sa.String(40), "a"), (sa.Boolean, True)])
+def test_sqlalchemy_takes_a_key_from_another_connection(base, new_session, kind, value):
+    """A column's default can write in a transaction of its own."""
+
+    def next_key():
+        with session.bind.begin() as connection:
+            return connection.execute(counter.insert()).lastrowid
+
+    class Product(Synced, base):
+        __tablename__ = "products"
+        id = mapped_column(sa.Integer, primary_key=True, default=next_key)
+        code = mapped_column(kind, unique=True, nullable=False)
+
+    counter = sa.Table("counter", base.metadata, sa.Column("id", sa.Integer, primary_key=True))
+    session = new_session(base)
+    session.add(Product(code=value))
+    assert session.scalars(sa.select(Product.id)).all() == [1]
+
+
+def test_sqlalchemy_locks_a_table_with_a_renamed_column(base, new_session):
+    """The column of ``deleted`` can have another name in the database."""
+
+    class Product(Synced, base):
+        __tablename__ = "products"
+        id = mapped_column(sa.Integer, primary_key=True)
+        deleted = mapped_column("is_gone", sa.Boolean, key="deleted", default=False)
+
+    session = new_session(base)
+    session.add(Product(id=1))
+    assert session.execute(sa.delete(Product)).rowcount == 1
+
+
+@pytest.mark.usefixtures("apps")
+def test_django_locks_a_table_with_renamed_columns(new_alias):
+    """The inherited fields can have other names in the database."""
+
+    class Renamed(Hiding):
+        deleted = models.BooleanField(default=False, db_column="is gone")
+        sync_position = models.BigIntegerField(null=True, db_column="feed position")
+
+    rows = Renamed.objects.using(new_alias(Renamed))
+    rows.bulk_create([Renamed(pk=1)], ignore_conflicts=True)
+    assert rows.count() == 1
+
+
+@pytest.mark.usefixtures("apps")
+def test_django_prepares_values_without_the_lock(new_alias):
+    """A field's ``pre_save`` can write through another connection. If it reads through Django's, the lock is taken first."""
+    locked = []
+
+    class Serial(models.IntegerField):
+        def pre_save(self, *_, **__):
+            locked.append(is_locked(path))
+            number = Ticket.objects.using(alias).count()
+            locked.append(is_locked(path))
+            return number
+
+    class Ticket(Hiding):
+        number = Serial(unique=True)
+
+    alias = new_alias(Ticket)
+    path = connections[alias].settings_dict["NAME"]
+    Ticket.objects.using(alias).bulk_create([Ticket()], ignore_conflicts=True)
+    assert locked[:2] == [False, True]
+
+
 class Depot(models.Model):
     pass
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
-from functools import partial
+from functools import cache, partial
 from typing import Any, Final, TypeVar
 
 from django.db import DataError, IntegrityError, connections, models, transaction
@@ -67,9 +67,19 @@ def _write(
                 return plainly()
         except IntegrityError:
             pass  # If no tombstone is the cause, the second attempt raises the same error.
-    with transaction.atomic(alias):
-        rows.model._lock_sqlite(alias)
+    with transaction.atomic(alias), _locking_at_first_query(rows.model, alias):
         return carefully()
+
+
+def _locking_at_first_query(model: Any, alias: str) -> Any:
+    """Take SQLite's write lock as late as possible. A field's ``pre_save`` may read, or write through another connection."""
+    lock_once = cache(partial(model._lock_sqlite, alias))
+
+    def lock_and_execute(execute: Callable[..., T], *query: Any) -> T:
+        lock_once()
+        return execute(*query)
+
+    return connections[alias].execute_wrapper(lock_and_execute)
 
 
 def _update(rows: Any, assigned: Values, write: Callable[[], T]) -> T:
