@@ -187,6 +187,7 @@ def test_a_literal_utc_is_reported_only_if_another_zone_applies(merge, form, zon
     [
         ("%R %p", ["12:30 AM", "00:40 AM", "9:00 am", "12:30 PM", "01:00 PM", "13:10 PM", "1:20 pm"]),
         ("%R %Z", ["10:00 +05:45", "10:00 +05:30", "04:40 UTC"]),
+        ("%R %Z", ["04:55 UTC", "10:00 +05:10.0.0.7", "05:05 UTC"]),  # An IPv4 address follows the offset.
     ],
 )
 def test_pm_and_the_minutes_of_an_offset_are_applied(merge, form, times):
