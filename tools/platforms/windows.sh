@@ -7,7 +7,8 @@ windows() {
   build_standard_library x86_64-pc-windows-gnu
   build_wheel x86_64-pc-windows-gnu --release
   install_windows_python
-  install_wheel x86_64-pc-windows-gnu x86_64-pc-windows-msvc "$work/windows/Lib/site-packages" tzdata
+  # The tests of Table take some of their results from the module for Kafka.
+  install_wheel x86_64-pc-windows-gnu x86_64-pc-windows-msvc "$work/windows/Lib/site-packages" confluent-kafka tzdata
   try_python Windows "$windows_python" tests/tables
 }
 
