@@ -66,7 +66,7 @@ def test_the_package_index_does_not_ask_for_rust() -> None:
 def test_links_on_a_package_index() -> None:
     """A release makes each link and picture of the README absolute."""
     targets = re.findall(r"\]\(([^)]*)\)", absolute(README.read_text(), "https://example.org/flocktime", "v1"))
-    assert "https://example.org/flocktime/raw/v1/docs/images/comparison.svg" in targets
+    assert "https://example.org/flocktime/raw/v1/docs/images/request.svg" in targets
     assert "https://example.org/flocktime/blob/v1/docs/reference/glossary.md#flock" in targets
     assert [target for target in targets if not target.startswith("https://")] == []
 

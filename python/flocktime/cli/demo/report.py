@@ -120,7 +120,7 @@ def _draw_skew(figure: Figure, run: Run) -> None:
 
 def _draw_request(figure: Figure, order: Order, example: Mapping[str, Sequence[int]]) -> None:
     """The events of a request by wall clock and by timestamp: a line for each service, an arrow for each message."""
-    events = [order.events[position] for position in next(iter(example.values()))]
+    events = [order.events[position] for position in example["sorted by flocktime"]]
     lanes = {name: lane for lane, name in enumerate(dict.fromkeys(event.service for event in events))}
     for axes, (title, positions) in zip(figure.subplots(1, 2, sharey=True), example.items(), strict=True):
         points = {
