@@ -25,6 +25,17 @@ def test_a_label_keeps_its_own_time(merge, text, fraction, continues):
     assert output.index(lines[2]) == (1 if continues else 2)
 
 
+def test_a_label_stays_with_its_exception(merge):
+    """Both were written at once, although later than their record."""
+    lines = [
+        "orders-1  | 2026-03-14T09:15:02.000000000Z request failed",
+        "stock-1   | 2026-03-14T09:15:02.001000000Z reserving",
+        "orders-1  | 2026-03-14T09:15:02.002020000Z org.postgresql.util.PSQLException: duplicate",
+        "orders-1  | 2026-03-14T09:15:02.002040000Z Detail: key",
+    ]
+    assert merge("--no-prefix", log=lines)[1].decode().splitlines()[-1] == lines[1]
+
+
 def test_a_column_of_times_needs_no_usual_name(merge):
     """The only column of times places the rows, without a note about the choice."""
     rows = [f"/order,{at(step):%F %T},paid ~{step}" for step in (7, 5, 3, 1)]

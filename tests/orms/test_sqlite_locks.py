@@ -148,13 +148,32 @@ def test_sqlalchemy_takes_a_key_from_another_connection(base, new_session, kind,
     assert session.scalars(sa.select(Product.id)).all() == [1]
 
 
+def test_sqlalchemy_locks_after_a_begin_of_the_application(base, new_session):
+    """That also holds if the engine is in autocommit mode."""
+    m, locked = declare(base), []
+    url = new_session(base).bind.url
+    engine = sa.create_engine(url, isolation_level="AUTOCOMMIT", poolclass=sa.NullPool)
+    sa.event.listen(engine, "begin", lambda connection: connection.exec_driver_sql("BEGIN"))
+
+    @sa.event.listens_for(engine, "before_cursor_execute")
+    def probe(_connection, _cursor, sql, *_):
+        if sql.startswith("SELECT"):
+            locked.append(is_locked(url.database))
+
+    with sa.orm.Session(engine) as session:
+        SQLALCHEMY_WRITES["add a key"](session, m)
+        session.flush()
+    assert locked and all(locked)
+
+
 def test_sqlalchemy_locks_a_table_with_a_renamed_column(base, new_session):
-    """The column of ``deleted`` can have another name in the database."""
+    """The inherited columns can have other names in the database."""
 
     class Product(Synced, base):
         __tablename__ = "products"
         id = mapped_column(sa.Integer, primary_key=True)
         deleted = mapped_column("is_gone", sa.Boolean, key="deleted", default=False)
+        sync_position = mapped_column("feed position", sa.BigInteger, key="sync_position")
 
     session = new_session(base)
     session.add(Product(id=1))
