@@ -144,6 +144,8 @@ def _same_surroundings() -> None:
 def _remove_shared_memory(tmp_path_factory: pytest.TempPathFactory) -> Iterator[None]:
     """The memory of host pages would stay until the machine restarts."""
     yield
+    if sys.platform != "linux":  # Only Linux has host pages.
+        return
     for path in tmp_path_factory.getbasetemp().rglob("*"):
         if path.is_file() and path.stat().st_size == records.SIZE and (shared := records.memory(path)):
             shared.unlink()
