@@ -8,6 +8,7 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime import Timestamp
+from flocktime.stream.redis._replay import Replay
 from tests.redis_streams.collecting import PAST, wait_for_checkpoint
 from tests.redis_streams.server import connect
 
@@ -46,3 +47,28 @@ def test_a_replay_replaces_the_rows_of_the_first_pass(server, client, collect, t
         collector.until(lambda: counts() == [4, 1])
         add(client, 5)
         collector.until(lambda: counts() == [5, 1]).stop()
+
+
+def late_run(window, *seconds):
+    """A run of late events, and its panes."""
+    query = fs.Stream(time="at", arrival="got", unit="s", max_delay=0).window(window, lateness=999).agg(n=fs.count())
+    run = query.start()
+    return run, run.feed({"at": second, "got": 100} for second in seconds)
+
+
+@pytest.mark.parametrize("window", [fs.Session(5), fs.Tumbling(60)])
+def test_an_equal_replay_ends_with_the_same_index(window):
+    """A greater index would hide the corrections that follow a restart."""
+    (abandoned, panes), (restored, _) = late_run(window, 1, 4, 2, 3), late_run(window)
+    replay = Replay()
+    replay.begin(abandoned._engine.windows, restored._engine.windows)
+    assert max(replay.link(pane).index for pane in panes) == panes[-1].index
+
+
+def test_the_progress_of_a_standby_is_no_loss():
+    """The standby has already replaced the pane of the displaced collector."""
+    (abandoned, _), (restored, _) = late_run(fs.Session(5), 1), late_run(fs.Session(5), 1, 2)
+    replay = Replay()
+    replay.begin(abandoned._engine.windows, restored._engine.windows)
+    [pane] = restored.feed([{"at": 3, "got": 100}])
+    assert replay.link(pane) == pane

@@ -23,6 +23,8 @@ class Replay:
     def begin(self, abandoned: Panes, restored: Panes) -> None:
         """Remember what was delivered after the restored checkpoint. Forget the expired keys of earlier replays."""
         self._held = {key: self._held[key] for key in self._held.keys() & abandoned.keys()}
+        if restored.records >= abandoned.records:  # This is the first start, or a standby has continued the run.
+            return
         known = _delivered(restored)
         for window, pane in _delivered(abandoned).items():
             if window not in known or known[window].index < pane.index:
@@ -33,9 +35,13 @@ class Replay:
         held = self._held.get(pane.key)
         if not held or not (covered := [old for old in held if _covers(pane, old)]):
             return pane
+        self._held[pane.key] = [old for old in held if not _covers(pane, old)]
+        # A checkpoint lacks a raised index. If that index exceeded the sink's own, it would hide corrections after a restart.
+        held_index = max((old.index for old in covered if _window(old) == _window(pane)), default=0)
+        if held_index > pane.index:
+            pane = pane._replace(index=held_index)
+            self._held[pane.key].append(pane._replace(replaces=()))
         replaces = {_window(old): old for old in (*pane.replaces, *covered)}
-        pane = pane._replace(index=max(pane.index, *(old.index + 1 for old in covered)), replaces=())
-        self._held[pane.key] = [*(old for old in held if not _covers(pane, old)), pane]
         return pane._replace(replaces=tuple(replaces.values()))
 
 
