@@ -72,3 +72,21 @@ def test_the_progress_of_a_standby_is_no_loss():
     replay.begin(abandoned._engine.windows, restored._engine.windows)
     [pane] = restored.feed([{"at": 3, "got": 100}])
     assert replay.link(pane) == pane
+
+
+@pytest.mark.parametrize("early", [None, fs.Count(1)])
+def test_a_table_follows_a_replay_and_a_later_restart(tmp_path, early):
+    """The replay needs fewer panes than the first pass, and a successor knows only the replay's indexes."""
+    stream = fs.Stream(time="at", arrival="got", unit="s", max_delay=0)
+    query = stream.window(fs.Tumbling(60), lateness=999, early=early, late=fs.Every(1)).agg(n=fs.count())
+    first, second, replay = query.start(), query.start(), Replay()
+
+    def panes(run, *arrivals):
+        return run.feed({"at": 1, "got": got} for got in arrivals) + run.tick(arrivals[-1] + 5)
+
+    with fs.Table(tmp_path / "db", "counts", run="test") as table, closing(sqlite3.connect(tmp_path / "db")) as db:
+        table.write(panes(first, 1, 70, 80, 90, 100))
+        replay.begin(first._engine.windows, second._engine.windows)
+        table.write([replay.link(pane) for pane in panes(second, 1, 110, 110, 110, 110)])
+        table.write(panes(query.start(state=second.save()), 120))
+        assert db.execute("SELECT value, kind FROM counts").fetchall() == [('{"n": 6}', "late")]

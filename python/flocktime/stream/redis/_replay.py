@@ -21,8 +21,7 @@ class Replay:
         self._held: dict[Any, list[Pane]] = {}
 
     def begin(self, abandoned: Panes, restored: Panes) -> None:
-        """Remember what was delivered after the restored checkpoint. Forget the expired keys of earlier replays."""
-        self._held = {key: self._held[key] for key in self._held.keys() & abandoned.keys()}
+        """Remember what was delivered after the restored checkpoint."""
         if restored.records >= abandoned.records:  # This is the first start, or a standby has continued the run.
             return
         known = _delivered(restored)
@@ -31,16 +30,13 @@ class Replay:
                 self._held.setdefault(pane.key, []).append(pane)
 
     def link(self, pane: Pane) -> Pane:
-        """Return the pane as the successor of the held panes within its window."""
-        held = self._held.get(pane.key)
-        if not held or not (covered := [old for old in held if _covers(pane, old)]):
+        """Add the held panes within the pane's window to ``replaces``. The index stays, because checkpoints continue it."""
+        if pane.key not in self._held:
             return pane
-        self._held[pane.key] = [old for old in held if not _covers(pane, old)]
-        # A checkpoint lacks a raised index. If that index exceeded the sink's own, it would hide corrections after a restart.
-        held_index = max((old.index for old in covered if _window(old) == _window(pane)), default=0)
-        if held_index > pane.index:
-            pane = pane._replace(index=held_index)
-            self._held[pane.key].append(pane._replace(replaces=()))
+        held = self._held.pop(pane.key)
+        if others := [old for old in held if not _covers(pane, old)]:
+            self._held[pane.key] = others
+        covered = [old for old in held if _covers(pane, old)]
         replaces = {_window(old): old for old in (*pane.replaces, *covered)}
         return pane._replace(replaces=tuple(replaces.values()))
 
