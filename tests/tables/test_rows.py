@@ -100,6 +100,13 @@ def test_a_displaced_collector_changes_nothing(database, unit, per_second, caplo
     assert caplog.text.count("newer than a result") == 1
 
 
+def test_a_stale_pane_of_kafka_deletes_no_newer_row(database):
+    """If messages contain several records, the index of a replaced pane can exceed the position in the partition."""
+    stale = pane("a", n=10)._replace(index=2, replaces=(pane("a", n=5)._replace(index=4),))
+    database.table().write((0, [pane("a", n=20)._replace(index=4), stale]))
+    assert database.rows() == [("a", {"n": 20})]
+
+
 def test_an_expired_session_is_kept(database):
     """Very late records form a session that covers an expired session, but lacks its records."""
     database.table().write(sessions([(10, 10), (19, 13), (19, 9)], lateness=2) * 2)
