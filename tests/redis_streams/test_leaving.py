@@ -79,6 +79,14 @@ def test_a_collector_in_a_variable_leaves_at_exit(run, client, loop, ending):
     assert next_window(client) == 2
 
 
+def test_a_later_exit_handler_can_continue_the_loop(python, client):
+    """It was registered before flocktime's handler, so the collector has already left."""
+    fill(client, 9, start=PAST, step=1000)
+    handler = "import atexit; atexit.register(lambda: print(any(pane.start.second == 8 for pane in source)))"
+    process = python("-c", handler + PROGRAM + "take(1)", stdout=subprocess.PIPE)
+    assert process.communicate(timeout=PATIENCE_S)[0] == "True\n"
+
+
 def test_the_exit_does_not_save_under_a_running_thread(run, client):
     """The thread could change the state during the save. Here, the main thread has started the loop."""
     assert run(
