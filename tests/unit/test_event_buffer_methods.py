@@ -11,7 +11,7 @@ import flocktime
 from flocktime import EventBuffer, _backend
 
 each_method = pytest.mark.parametrize("name", ["push", "pop"])
-compiled = pytest.mark.skipif(flocktime.BACKEND != "compiled", reason="the pure backend's methods are inherited")
+compiled = pytest.mark.skipif(flocktime.BACKEND != "compiled", reason="the pure-Python backend inherits its methods")
 
 
 @compiled
