@@ -192,7 +192,7 @@ def test_a_delayed_event_merges_two_rows_in_postgresql(python, server, postgres)
 
 @pytest.mark.parametrize("stream", ["events", "new-events"])
 def test_the_recovery_after_redis_was_a_year_ahead(server, collect, stream):
-    """A new name does not help, but the reference's command does, and so does a new stream."""
+    """Events stay late under a new name. They are counted after the reference's command, or on a new stream."""
     client = server.client
     query = fs.Stream(time="flocktime", max_delay=0).window(fs.Tumbling(0.05), lateness=300).agg(n=fs.count())
     add(server, 1000 * (client.time()[0] + 365 * 86_400), {})
