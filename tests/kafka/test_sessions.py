@@ -98,6 +98,7 @@ def test_paths_are_equal_in_process_on_redis_and_on_kafka(broker, settings, star
 def test_sessions_span_transactions_kills_and_a_broker_restart(broker, settings, start):
     """Each replay passes transaction markers, and aborted messages whose timestamps would close all sessions."""
     settings.gap = 2
+    del settings.config["group.instance.id"]  # After an outage, librdkafka's delayed commit can fence a static member.
     events = visits(900, now() - HOUR)
     broker.create(settings.topic)
     for step in range(3):
@@ -135,6 +136,7 @@ def test_another_gap_needs_a_new_group(broker, settings):
 
 def test_a_table_has_whole_paths_after_a_broker_restart(broker, settings, start, rng, tmp_path, campaign):
     """Clocks are skewed, and the collector is killed twice. The outage delays all events of one service by 30 s."""
+    del settings.config["group.instance.id"]  # After an outage, librdkafka's delayed commit can fence a static member.
     orders, punctual, delayed = 1680 if campaign else 200, [], []
     for event in history(rng.getrandbits(32), requests=orders):
         record = {"flocktime": str(event.at), "order": event.request, "step": event.step}
