@@ -79,12 +79,25 @@ def test_a_collector_in_a_variable_leaves_at_exit(run, client, loop, ending):
     assert next_window(client) == 2
 
 
-def test_a_later_exit_handler_can_continue_the_loop(python, client):
-    """It was registered before flocktime's handler, so the collector has already left."""
+@pytest.mark.parametrize("taken", [0, 2])
+@pytest.mark.parametrize("ending", ["pass", "source.close()"])
+def test_a_collector_leaves_after_the_last_exit_handler(python, client, taken, ending):
+    """A handler that was registered before the import starts or continues the loop, without a repeat or a warning."""
     fill(client, 9, start=PAST, step=1000)
-    handler = "import atexit; atexit.register(lambda: print(any(pane.start.second == 8 for pane in source)))"
-    process = python("-c", handler + PROGRAM + "take(1)", stdout=subprocess.PIPE)
-    assert process.communicate(timeout=PATIENCE_S)[0] == "True\n"
+    handler = f"""
+import atexit
+
+@atexit.register
+def finish():
+    _lease.monotonic = lambda: float("inf")  # Each pane checks the lease.
+    print([next(source).start.second for _ in range(3)])
+    {ending}
+
+from flocktime.stream.redis import _lease
+"""
+    process = python("-c", f"{handler}{PROGRAM}take({taken})", stdout=subprocess.PIPE, stderr=subprocess.PIPE)
+    assert process.communicate(timeout=PATIENCE_S) == (f"{[taken, taken + 1, taken + 2]}\n", "")
+    assert next_window(client) == taken + 2
 
 
 def test_the_exit_does_not_save_under_a_running_thread(run, client):
