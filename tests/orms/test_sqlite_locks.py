@@ -129,6 +129,28 @@ def test_sqlalchemy_looks_for_tombstones_without_the_lock(base, new_session, wri
     assert locked and not any(locked)
 
 
+@pytest.mark.parametrize("write", ["add a key", "add a unique value", "insert many", "update a unique value"])
+def test_sqlalchemy_waits_for_a_deletion_in_its_way(base, new_session, write):
+    """The deletion is committed only when the write asks for the lock."""
+    m = declare(base)
+    session = new_session(base)
+    fill(session, m)
+    session.add_all([m.Book(id=9), m.Author(name="cy")])
+    session.commit()
+    with sa.orm.Session(session.bind) as other:
+        other.execute(sa.delete(m.Book).filter_by(id=9))
+        other.execute(sa.delete(m.Author).filter_by(name="cy"))
+
+        @sa.event.listens_for(session.connection(), "before_cursor_execute")
+        def commit_other(_connection, _cursor, sql, *_):
+            if not sql.startswith("SELECT"):
+                other.commit()
+
+        SQLALCHEMY_WRITES[write](session, m)
+        session.commit()
+    assert session.get(m.Book, 9) or session.scalar(sa.select(m.Author).filter_by(name="cy"))
+
+
 @pytest.mark.parametrize(("kind", "value"), [(sa.String(40), "a"), (sa.Boolean, True)])
 def test_sqlalchemy_takes_a_key_from_another_connection(base, new_session, kind, value):
     """A column's default can write in a transaction of its own."""
