@@ -36,6 +36,28 @@ def test_a_label_stays_with_its_exception(merge):
     assert merge("--no-prefix", log=lines)[1].decode().splitlines()[-1] == lines[1]
 
 
+@pytest.mark.parametrize(
+    ("first", "second", "continues"),
+    [
+        ("NotFound: order 7", "    at find (orders.js:1:1)", True),
+        ("", "java.lang.IllegalStateException: closed", True),
+        ("", "Traceback (most recent call last):", True),
+        ("Response: {", '  "status": 200', False),
+        ("", "Response: 200", False),
+    ],
+)
+def test_a_stack_trace_may_begin_like_a_label(merge, first, second, continues):
+    """The next line shows whether a label or an empty line belongs to the previous record."""
+    lines = [
+        "orders-1  | 2026-03-14T09:15:02.000000000Z request failed",
+        "stock-1   | 2026-03-14T09:15:02.001000000Z reserving",
+        f"orders-1  | 2026-03-14T09:15:02.005000000Z {first}",
+        f"orders-1  | 2026-03-14T09:15:02.005020000Z {second}",
+    ]
+    output = merge("--no-prefix", log=lines)[1].decode().splitlines()
+    assert output.index(lines[1]) == (3 if continues else 1)
+
+
 def test_a_column_of_times_needs_no_usual_name(merge):
     """The only column of times places the rows, without a note about the choice."""
     rows = [f"/order,{at(step):%F %T},paid ~{step}" for step in (7, 5, 3, 1)]
