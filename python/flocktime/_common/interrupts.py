@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-__all__ = ["raise_interrupt"]
-
 
 def raise_interrupt(error: Exception) -> None:
     """Raise an exception again if it comes from a signal handler.

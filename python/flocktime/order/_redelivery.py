@@ -14,8 +14,6 @@ from flocktime._common.log import logger
 from flocktime.order.delivery import Log
 from flocktime.order.version_vector import VersionVector
 
-__all__ = ["check_late", "end_replay", "was_handled"]
-
 REMEDY: Final = (
     "Read each log in order, with one cursor that starts at the saved position, "
     "instead of letting the broker redeliver unacknowledged messages"

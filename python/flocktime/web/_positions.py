@@ -13,21 +13,6 @@ from typing import Final
 
 from flocktime._backend import Timestamp
 
-__all__ = [
-    "START",
-    "SentByServer",
-    "Unverified",
-    "follows",
-    "in_epoch_of",
-    "is_watermark",
-    "later",
-    "moved",
-    "requested",
-    "resumes",
-    "watermark_id",
-    "without_epoch",
-]
-
 #: The position of a reader whose feed was still empty.
 START: Final = b"0" * 32
 #: The id of a watermark consists of the epoch and time (17 digits), this mark, and the checksum (8 digits).
