@@ -75,8 +75,7 @@ class ClockBound:
     def _read(self) -> bytes:
         try:
             # Without O_NONBLOCK, opening a pipe could block.
-            flags = os.O_RDONLY | getattr(os, "O_CLOEXEC", 0) | getattr(os, "O_NONBLOCK", 0)
-            descriptor = os.open(self._path, flags)
+            descriptor = os.open(self._path, os.O_RDONLY | os.O_NONBLOCK)
             try:
                 return self._settled(descriptor)
             finally:
@@ -87,7 +86,6 @@ class ClockBound:
             raise _clockbound(self._path, "os", refused.errno) from None
 
     def _settled(self, descriptor: int) -> bytes:
-        generation = 0
         for _ in range(_TRIES):
             before, record, after = (os.pread(descriptor, size, 0) for size in (_HEADER_SIZE, SIZE, _HEADER_SIZE))
             generation = self._generation(record)
