@@ -4,10 +4,6 @@ from __future__ import annotations
 
 import sys
 
-TYPE_CHECKING = False  # importing typing costs more than all of this package
-if TYPE_CHECKING:
-    from typing import Any
-
 
 def answer_with(timestamp: type) -> None:
     """Let FastAPI answer with a dictionary that holds such values, as with dates and UUIDs.
@@ -30,5 +26,5 @@ class _ImportWatch:
             self.register()
 
     def register(self) -> None:
-        table: Any = getattr(sys.modules.get("fastapi.encoders"), "ENCODERS_BY_TYPE", {})
+        table = getattr(sys.modules.get("fastapi.encoders"), "ENCODERS_BY_TYPE", {})
         table.setdefault(self._timestamp, str)
