@@ -116,12 +116,11 @@ def _gate(values: Sequence[float], narrowest: float, widest: float, *, reach: fl
     apart than ``tie``.
     """
     ordered = sorted(values)
-    half = len(ordered) // 2
-    lower, upper = ordered[half if len(ordered) % 2 else half - 1], ordered[half]
+    lower, upper = ordered[(len(ordered) - 1) // 2], ordered[len(ordered) // 2]
     middle = lower if abs(lower) <= abs(upper) and upper - lower <= tie else upper
     distances = sorted(abs(value - middle) for value in values)
     deviation = 3.0 * 1.4826 * _median(distances)
-    most = 1.2 * distances[min(int(len(distances) * 0.6), len(distances) - 1)]
+    most = 1.2 * distances[int(len(distances) * 0.6)]
     return middle, min(max(deviation, min(most, reach), narrowest), widest)
 
 
