@@ -332,13 +332,11 @@ def _wrong_references() -> Iterator[Scenario]:
         nodes=16,
         faults=[_fault({"last": 5}, {"os_lie": {"offset_s": _HOUR_S}}, from_s=100)],
     )
+    pause = _fault({"last": 1}, "pause", from_s=600, to_s=660)
+    partition = {"from_s": 600, "to_s": 900, "members": {"last": 1}}
     for name, description, fields in (
-        ("pause-in-slew", "is paused for 60 s", {"faults": [_fault({"last": 1}, "pause", from_s=600, to_s=660)]}),
-        (
-            "cut-in-slew",
-            "is cut off for 5 minutes",
-            {"partitions": [{"from_s": 600, "to_s": 900, "members": {"last": 1}}]},
-        ),
+        ("pause-in-slew", "is paused for 60 s", {"faults": [_started_off(1), pause]}),
+        ("cut-in-slew", "is cut off for 5 minutes", {"partitions": [partition], "faults": [_started_off(1)]}),
     ):
         yield surviving(
             name,
@@ -349,7 +347,7 @@ def _wrong_references() -> Iterator[Scenario]:
             seconds=_HOUR_S,
             gossip=_ONLY_SLEW,
             steps=_NO_STEP,
-            **{**fields, "faults": [_started_off(1), *fields.get("faults", [])]},
+            **fields,
         )
 
 
