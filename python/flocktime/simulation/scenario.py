@@ -211,11 +211,10 @@ def median_interval(values: Sequence[float]) -> tuple[float, float]:
     """
     ordered = sorted(values)
     count = len(ordered)
-    tail, rank = 0.0, 0
-    while rank < (count - 1) // 2:
+    tail, lowest = 0.0, 0
+    for rank in range(count // 2):
         tail += math.comb(count, rank) / 2**count
         if 2 * tail > 1 - _CONFIDENCE:
             break
-        rank += 1
-    lowest = max(rank - 1, 0)
+        lowest = rank
     return ordered[lowest], ordered[count - 1 - lowest]
