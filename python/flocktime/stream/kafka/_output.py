@@ -71,16 +71,14 @@ class Output:
 
 def _without_ties(found: list[Pane | Aside | Checkpoint]) -> list[Pane | Aside | Checkpoint]:
     """Join the panes of one window that one message has led to. They have the same index, so a sink could not order them."""
-    joined: list[Any] = []
-    places: dict[tuple[Any, ...], int] = {}
-    for item in found:
-        place = len(joined)
+    joined: dict[object, Any] = {}
+    for place, item in enumerate(found):
         if isinstance(item, Pane):
-            place = places.setdefault((item.key, item.start, item.end, item.index), place)
-        if place == len(joined):
-            joined.append(item)
+            tie = item.key, item.start, item.end, item.index
+            first = joined.setdefault(tie, item)
+            if first is not item:
+                kind = item.kind if first.kind == "early" else first.kind
+                joined[tie] = item._replace(kind=kind, replaces=first.replaces)
         else:
-            first, last = joined[place], cast("Pane", item)
-            kind = last.kind if first.kind == "early" else first.kind
-            joined[place] = last._replace(kind=kind, replaces=first.replaces)
-    return joined
+            joined[place] = item
+    return list(joined.values())
