@@ -67,11 +67,8 @@ def union_size(slices: list[Values]) -> int:
     if sum(lengths) <= len(slices) * max(_FEW, len(slices) // _FEW):
         return len(set().union(*slices))
     first, last = _edge(slices[0]), _edge(slices[-1])
-    window = (
-        first.token,
-        last.token,
-        len(slices),
-    )  # A late record can insert a slice, but nothing removes an inner slice.
+    # A late record can insert a slice, but nothing removes an inner slice.
+    window = first.token, last.token, len(slices)
     for count in (first.as_first, last.as_last):
         if count is not None and count.window == window:
             return count.update(slices, lengths)
