@@ -1,4 +1,4 @@
-"""Loopback addresses at which nothing answers. This process keeps their sockets open, so no other program can use them."""
+"""Loopback addresses at which nothing answers. This process reserves them, so no other program gets them by chance."""
 
 from __future__ import annotations
 
@@ -18,6 +18,13 @@ def silent_peer(number: int = 0) -> str:
 def refusing_server() -> str:
     """The address of a TCP socket that does not listen, so that connections are refused."""
     return _bound(socket.SOCK_STREAM)
+
+
+def free_port() -> int:
+    """A TCP port for a server that sets ``SO_REUSEADDR``. It is in TIME_WAIT, so no other test gets it for a minute."""
+    with socket.create_server(("127.0.0.1", 0)) as probe, socket.create_connection(probe.getsockname()):
+        probe.accept()[0].close()
+        return probe.getsockname()[1]
 
 
 def with_own_peers(code: str) -> str:

@@ -7,14 +7,15 @@ import subprocess
 import threading
 from base64 import urlsafe_b64encode
 from collections.abc import Callable, Iterable, Iterator
-from contextlib import ExitStack, contextmanager, suppress
+from contextlib import contextmanager, suppress
 from pathlib import Path
-from socket import create_server
 from typing import Any, NamedTuple
 from uuid import uuid4
 
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
+
+from tests.addresses import free_port
 
 SETTINGS = """\
 process.roles={roles}
@@ -173,10 +174,8 @@ class Broker:
 @contextmanager
 def started(folder: Path, jars: str, replicas: int = 1) -> Iterator[Broker]:
     """Run brokers that all have each partition. The heap of each one has 256 MB."""
-    with ExitStack() as sockets:
-        servers = [sockets.enter_context(create_server(("127.0.0.1", 0))) for _ in range(2 * replicas + 1)]
-        controller, *others = (server.getsockname()[1] for server in servers)
-        ports, logins = others[:replicas], others[replicas:]
+    controller, *others = (free_port() for _ in range(2 * replicas + 1))
+    ports, logins = others[:replicas], others[replicas:]
 
     def tool(name: str, *arguments: str) -> list[str]:
         quiet = "-Dorg.slf4j.simpleLogger.defaultLogLevel=error"

@@ -12,13 +12,10 @@ import time
 from contextlib import suppress
 from pathlib import Path
 
+from tests.addresses import free_port
+
 #: ``None`` if no server is installed.
 PROGRAM = os.environ.get("REDIS_SERVER") or shutil.which("redis-server")
-
-
-def free_port():
-    with socket.create_server(("127.0.0.1", 0)) as probe:
-        return probe.getsockname()[1]
 
 
 def connect(url, **options):

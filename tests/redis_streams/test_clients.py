@@ -11,8 +11,9 @@ import redis.asyncio
 
 from flocktime import Clock
 from flocktime.stream.redis import Writer, results_async
+from tests.addresses import free_port
 from tests.redis_streams.collecting import PATIENCE_S, RUNNING_COUNT, fill, wait_until
-from tests.redis_streams.server import connect, free_port
+from tests.redis_streams.server import connect
 
 
 async def count_to(total, client, stream="events", on_pane=None, **options):

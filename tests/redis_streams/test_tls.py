@@ -4,8 +4,9 @@ import trustme
 
 from flocktime import Clock
 from flocktime.stream.redis import Writer
+from tests.addresses import free_port
 from tests.redis_streams.collecting import PATIENCE_S, RUNNING_COUNT
-from tests.redis_streams.server import connect, free_port
+from tests.redis_streams.server import connect
 
 
 def test_a_writer_and_a_collector_use_tls(start_server, collect, tmp_path):
