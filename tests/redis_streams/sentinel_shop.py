@@ -8,6 +8,8 @@ import time
 from collections import defaultdict
 from contextlib import closing
 
+import redis
+
 from flocktime import Timestamp
 from tests.docs.pages import source
 from tests.redis_streams.collecting import wait_until
@@ -74,10 +76,14 @@ class Shop:
             if at_s > 2 and not is_requested:
                 self._sentinel.client.execute_command("SENTINEL FAILOVER shop")
                 self.primary, self._replica, is_requested = self._replica, self.primary, True
+            if at_s > 6 and not self._is_announced():
+                # After a stall of 2 s, Sentinel does nothing for 30 s (TILT mode). The other orders must meet the failover.
+                wait_until(self._is_announced, PATIENCE_S)
+                began = time.monotonic() - at_s
             services = self._busy.copy()
             if at_s < 8:
                 services.append(self._quiet)
-            if is_requested and self._sentinel.client.sentinel_master("shop")["port"] == self.primary.port:
+            if is_requested and self._is_announced():
                 services.append(newcomer)
             steps = self.orders[order]
             steps.append(self._push(self._rng.choice(services), {"order": order, "step": len(steps)}, *steps))
@@ -121,7 +127,13 @@ class Shop:
         return Timestamp.from_str(service.stdout.readline().strip())
 
     def _is_replicated(self):
-        return self._replica.client.info("replication").get("master_link_status") == "up"
+        try:
+            return self._replica.client.info("replication").get("master_link_status") == "up"
+        except redis.ConnectionError:  # Sentinel disconnects all clients when it demotes a server.
+            return False
+
+    def _is_announced(self):
+        return self._sentinel.client.sentinel_master("shop")["port"] == self.primary.port
 
     def _is_ready(self):
         replicas = self._sentinel.client.sentinel_slaves("shop")

@@ -100,8 +100,8 @@ def test_the_programs_are_short(page, name, most):
 
 
 def test_the_program_of_the_readme_prints_a_path(python, server):
-    """Only its port and its waits are replaced."""
-    changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ("Session(5)", "Session(1)")
+    """Only its port and its waits are replaced. With the lateness, a stalled writer's event still counts."""
+    changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ("Session(5)", "Session(1), lateness=90")
     program = python("service", "-uc", source("../README.md", "Writer(", *changes), stdout=subprocess.PIPE)
     assert select([program.stdout], [], [], 90)[0]
     assert program.stdout.readline() == b"7 {'steps': ['paid']}\n"
