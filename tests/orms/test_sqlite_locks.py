@@ -151,6 +151,30 @@ def test_sqlalchemy_waits_for_a_deletion_in_its_way(base, new_session, write):
     assert session.get(m.Book, 9) or session.scalar(sa.select(m.Author).filter_by(name="cy"))
 
 
+def test_sqlalchemy_keeps_a_write_that_is_still_returning_rows(base, new_session):
+    """The driver begins no transaction for a statement with a CTE."""
+    m = declare(base)
+    jobs = sa.Table("jobs", base.metadata, sa.Column("id", sa.Integer, primary_key=True))
+    session = new_session(base)
+    session.execute(jobs.insert(), [{"id": key} for key in range(5)])
+    session.commit()
+    first = sa.select(jobs).order_by(jobs.c.id).limit(4).cte()
+    for key in session.scalars(jobs.delete().where(jobs.c.id.in_(sa.select(first))).returning(jobs.c.id)):
+        session.execute(sa.insert(m.Author).values(name=str(key)))
+    session.commit()
+    assert session.scalars(sa.select(jobs)).all() == [4]
+
+
+def test_sqlalchemy_keeps_foreign_keys_deferred(base, new_session):
+    """The pragma precedes the driver's transaction."""
+    m = declare(base)
+    session = new_session(base)
+    session.get(m.Author, 1)  # SQLite itself resets the pragma when a connection loads the schema.
+    session.execute(sa.text("PRAGMA defer_foreign_keys = ON"))
+    session.execute(sa.insert(m.Author).values(name="cy"))
+    assert session.scalar(sa.text("PRAGMA defer_foreign_keys")) == 1
+
+
 @pytest.mark.parametrize(("kind", "value"), [(sa.String(40), "a"), (sa.Boolean, True)])
 def test_sqlalchemy_takes_a_key_from_another_connection(base, new_session, kind, value):
     """A column's default can write in a transaction of its own."""
