@@ -37,25 +37,26 @@ def test_a_label_stays_with_its_exception(merge):
 
 
 @pytest.mark.parametrize(
-    ("first", "second", "continues"),
+    ("message", "continues"),
     [
-        ("NotFound: order 7", "    at find (orders.js:1:1)", True),
-        ("", "java.lang.IllegalStateException: closed", True),
-        ("", "Traceback (most recent call last):", True),
-        ("Response: {", '  "status": 200', False),
-        ("", "Response: 200", False),
+        ("NotFound: order 7\n    at find (orders.js:1:1)", True),
+        ("\njava.lang.Throwable: closed\n\tat a.B.c(B.java:1)", True),
+        ("\njava.lang.IllegalStateException: closed", True),
+        ("\n\nTraceback (most recent call last):", True),
+        ('Response: {\n  "status": 200', False),
+        ("\nResponse: 200", False),
     ],
 )
-def test_a_stack_trace_may_begin_like_a_label(merge, first, second, continues):
-    """The next line shows whether a label or an empty line belongs to the previous record."""
+def test_a_stack_trace_may_begin_like_a_label(merge, message, continues):
+    """The source's next lines show whether a label or an empty line belongs to the previous record."""
     lines = [
         "orders-1  | 2026-03-14T09:15:02.000000000Z request failed",
         "stock-1   | 2026-03-14T09:15:02.001000000Z reserving",
-        f"orders-1  | 2026-03-14T09:15:02.005000000Z {first}",
-        f"orders-1  | 2026-03-14T09:15:02.005020000Z {second}",
+        *(f"orders-1  | 2026-03-14T09:15:02.005000000Z {text}" for text in message.splitlines()),
     ]
+    lines.insert(3, "stock-1   | 2026-03-14T09:15:02.005000000Z reserved")
     output = merge("--no-prefix", log=lines)[1].decode().splitlines()
-    assert output.index(lines[1]) == (3 if continues else 1)
+    assert output[-2 if continues else 1] == lines[1]
 
 
 def test_a_column_of_times_needs_no_usual_name(merge):
