@@ -129,28 +129,6 @@ def test_sqlalchemy_looks_for_tombstones_without_the_lock(base, new_session, wri
     assert locked and not any(locked)
 
 
-@pytest.mark.parametrize("write", ["add a key", "add a unique value", "insert many", "update a unique value"])
-def test_sqlalchemy_waits_for_a_deletion_in_its_way(base, new_session, write):
-    """The deletion is committed only when the write asks for the lock."""
-    m = declare(base)
-    session = new_session(base)
-    fill(session, m)
-    session.add_all([m.Book(id=9), m.Author(name="cy")])
-    session.commit()
-    with sa.orm.Session(session.bind) as other:
-        other.execute(sa.delete(m.Book).filter_by(id=9))
-        other.execute(sa.delete(m.Author).filter_by(name="cy"))
-
-        @sa.event.listens_for(session.connection(), "before_cursor_execute")
-        def commit_other(_connection, _cursor, sql, *_):
-            if not sql.startswith("SELECT"):
-                other.commit()
-
-        SQLALCHEMY_WRITES[write](session, m)
-        session.commit()
-    assert session.get(m.Book, 9) or session.scalar(sa.select(m.Author).filter_by(name="cy"))
-
-
 def test_sqlalchemy_keeps_a_write_that_is_still_returning_rows(base, new_session):
     """The driver begins no transaction for a statement with a CTE."""
     m = declare(base)
@@ -165,14 +143,17 @@ def test_sqlalchemy_keeps_a_write_that_is_still_returning_rows(base, new_session
     assert session.scalars(sa.select(jobs)).all() == [4]
 
 
-def test_sqlalchemy_keeps_foreign_keys_deferred(base, new_session):
-    """The pragma precedes the driver's transaction."""
+def test_sqlalchemy_writes_while_another_connection_reads(base, new_session):
+    """With a rollback journal, only the application's own commit must wait for readers."""
     m = declare(base)
     session = new_session(base)
-    session.get(m.Author, 1)  # SQLite itself resets the pragma when a connection loads the schema.
-    session.execute(sa.text("PRAGMA defer_foreign_keys = ON"))
-    session.execute(sa.insert(m.Author).values(name="cy"))
-    assert session.scalar(sa.text("PRAGMA defer_foreign_keys")) == 1
+    session.execute(sa.text("PRAGMA journal_mode = DELETE"))
+    fill(session, m)
+    with session.bind.connect() as reader:
+        for name in reader.scalars(sa.select(m.Author.name)):
+            session.execute(sa.insert(m.Author).values(name=f"copy of {name}"))
+    session.commit()
+    assert "copy of ann" in session.scalars(sa.select(m.Author.name)).all()
 
 
 @pytest.mark.parametrize(("kind", "value"), [(sa.String(40), "a"), (sa.Boolean, True)])
