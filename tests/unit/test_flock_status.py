@@ -5,6 +5,7 @@ from __future__ import annotations
 import gc
 import json
 import sys
+import time
 import weakref
 
 import pytest
@@ -14,7 +15,7 @@ from flocktime.cli.status import parse_status
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.unit.flocks import ROUND_S, introduce, status_with, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, status_with, together, until
 
 HERE = "127.0.0.1:0"
 
@@ -79,3 +80,15 @@ def test_a_pause_in_status_is_no_lead() -> None:
         finally:
             sys.settrace(before)
     assert status.timestamps_ahead_us == 0
+
+
+@pytest.mark.parametrize("offset_s", [300, -300])
+def test_the_first_timestamp_of_a_synchronised_member(offset_s) -> None:
+    """It has the flock's time, although ``status()`` has read the wrong OS clock just before."""
+    with flocks(3) as members, Flock(HERE, source=SkewedSource(offset_s), round=ROUND_S, anchor=False) as wrong:
+        together(members)
+        introduce([*members, wrong])
+        deadline_s = time.monotonic() + TIMEOUT_S
+        while wrong.status().state != "synchronised":  # without a pause, in which that reading would expire
+            assert time.monotonic() < deadline_s
+        assert wrong.clock.now().physical_us / 1e6 == pytest.approx(time.time(), abs=TIMEOUT_S)
