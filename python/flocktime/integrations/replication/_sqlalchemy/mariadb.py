@@ -7,6 +7,7 @@ Updates and deletions of other tables keep the check, because the application ma
 
 from __future__ import annotations
 
+from contextlib import closing
 from typing import Any, Final
 from weakref import WeakKeyDictionary
 
@@ -81,12 +82,9 @@ def _locks_replicated_rows(compiled: Any) -> bool:
 
 def _run(context: Any, sql: str) -> Any:
     """On a cursor of its own, so that the result of the application's statement remains."""
-    cursor = context.root_connection.connection.cursor()
-    try:
+    with closing(context.root_connection.connection.cursor()) as cursor:
         cursor.execute(sql)
         return cursor.fetchall() if cursor.description else None
-    finally:
-        cursor.close()
 
 
 def _explain(failure: Any) -> None:
