@@ -67,10 +67,10 @@ def offset_text(status: FlockStatus) -> str:
         return "unknown offset to the flock: no peer has voted lately"
     if status.state == "undecided":
         return "unknown offset to the flock: its members disagree"
-    return _compared(-status.offset_us, status.error_us)
+    return compared(-status.offset_us, status.error_us)
 
 
-def _compared(us: float, error_us: float | None = None, other: str = "the flock") -> str:
+def compared(us: float, error_us: float | None = None, other: str = "the flock") -> str:
     error = "" if error_us is None else f" (± {span(error_us)})"
     return f"{span(abs(us))} {'behind' if us < 0 else 'ahead of'} {other}{error}"
 
@@ -86,9 +86,9 @@ def summary(status: FlockStatus) -> list[tuple[str, str]]:
     ]
     if status.os_offset_us is not None:
         other = "this member's clock" if status.state == "undecided" else "the flock"
-        rows.append(("OS clock", _compared(status.os_offset_us - (status.offset_us or 0.0), other=other)))
+        rows.append(("OS clock", compared(status.os_offset_us - (status.offset_us or 0.0), other=other)))
     if status.utc is not None:
-        rows.append(("UTC", _compared(status.utc.offset_us, status.utc.error_us)))
+        rows.append(("UTC", compared(status.utc.offset_us, status.utc.error_us)))
     if status.reference is not None and has_common_time(status):
         rows.append(("reference", distance_text(status)))
     rows.append(("peers", f"{status.peers_heard} of {len(status.peers)} heard, {status.voters} voted"))
