@@ -15,7 +15,7 @@ from flocktime.cli.status import parse_status
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, status_with, together, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, status_with, until
 
 HERE = "127.0.0.1:0"
 
@@ -82,11 +82,10 @@ def test_a_pause_in_status_is_no_lead() -> None:
     assert status.timestamps_ahead_us == 0
 
 
-@pytest.mark.parametrize("offset_s", [300, -300])
-def test_the_first_timestamp_of_a_synchronised_member(offset_s) -> None:
+@pytest.mark.parametrize("attempt", range(8))  # A clock does not count from a reading that was interrupted.
+def test_the_first_timestamp_of_a_synchronised_member(attempt) -> None:
     """It has the flock's time, although ``status()`` has read the wrong OS clock just before."""
-    with flocks(3) as members, Flock(HERE, source=SkewedSource(offset_s), round=ROUND_S, anchor=False) as wrong:
-        together(members)
+    with flocks(3, round=0.02) as members, Flock(HERE, source=SkewedSource(300), round=0.02, anchor=False) as wrong:
         introduce([*members, wrong])
         deadline_s = time.monotonic() + TIMEOUT_S
         while wrong.status().state != "synchronised":  # without a pause, in which that reading would expire
