@@ -82,7 +82,7 @@ def test_a_pause_in_status_is_no_lead() -> None:
     assert status.timestamps_ahead_us == 0
 
 
-@pytest.mark.parametrize("attempt", range(8))  # A clock does not count from a reading that was interrupted.
+@pytest.mark.parametrize("attempt", range(8))  # A single attempt often misses the race.
 def test_the_first_timestamp_of_a_synchronised_member(attempt) -> None:
     """It has the flock's time, although ``status()`` has read the wrong OS clock just before."""
     with flocks(3, round=0.02) as members, Flock(HERE, source=SkewedSource(300), round=0.02, anchor=False) as wrong:
