@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import logging
 import pickle
+import re
 
 import pytest
 
@@ -40,6 +41,11 @@ def now_ms(client):
 def raw_state(recording):
     state = bytes.fromhex(recording["state"])
     return state[:8], state[12:16], dict(_contents(pickle.loads(state[14:])))
+
+
+def token_form(recording):
+    """The writer's token with a placeholder for the batch's hash, which differs in each process."""
+    return re.sub(r" -?\d+$", " HASH", recording["token"])
 
 
 def continued(client, stream, name):
@@ -88,6 +94,8 @@ def test_writes_what_was_recorded(client, stream, recording):
     written = write(client, stream)
     for part in "entries", "entries added", "writer", "group", "key":
         assert written[part] == recording[part], part
+    if "token" in recording:  # Before 0.6.0, a token was only a number.
+        assert token_form(written) == token_form(recording)
     for field in recording["checkpoint"].keys() - {"renewed", "serial"}:
         assert written["checkpoint"][field] == recording["checkpoint"][field], field
     assert raw_state(written) == raw_state(recording)
