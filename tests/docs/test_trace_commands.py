@@ -74,7 +74,7 @@ def orders() -> list[dict[str, object]]:
 
 def test_the_report_of_tail(tmp_path: Path) -> None:
     """The command prints the table of the guide, and ``slow_calls`` returns the same rows."""
-    page = "guide/slow-calls.md"
+    page = "guide/traces.md"
     (tmp_path / "orders.json").write_text(json.dumps(orders()), encoding="utf-8")
     assert printed(source(page, "flocktime tail"), tmp_path) == source(page, "costs most").splitlines()
 

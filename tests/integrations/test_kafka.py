@@ -30,7 +30,7 @@ def broker() -> Iterator[str]:
 def test_confluent_kafka(broker: str, caplog: pytest.LogCaptureFixture) -> None:
     """It does what every integration must do. A message without headers has ``None`` instead of a list."""
     soon = ('"earliest"', '"earliest", "fetch.wait.max.ms": 10')  # the simulated broker always waits for that time
-    names = recipe("guide/integrations.md", "confluent_kafka", ("localhost:9092", broker), soon)
+    names = recipe("../examples/integrations/README.md", "confluent_kafka", ("localhost:9092", broker), soon)
     sender, receiver = clocks()
 
     def receive() -> Timestamp:

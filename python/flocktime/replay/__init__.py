@@ -3,6 +3,16 @@
 ``read_log`` and ``replay`` find inversions (effects that the wall clocks sort before their causes) and the clock that
 explains them. ``find_correction`` corrects traces. ``slow_calls`` finds the service whose slow calls cost the most time.
 
+Only an order that the trace implies counts as evidence. These rules apply:
+
+- A span starts before its children. Other spans of one service are concurrent, and annotations are no evidence.
+- A ``SERVER`` span ends before its ``CLIENT`` span, unless the client got no response, has several servers or submits a job.
+- A polling consumer may start before its sender, so only its end counts. It has ``receive`` or ``poll`` in its name or in a
+  ``messaging.operation`` attribute. The same rule applies to a consumer's span links, to Temporal's query handlers, and to a span
+  without a kind whose parent is a ``PRODUCER`` or ``SERVER`` in another process.
+- With six or more traces, the durations can also show that a client does not wait. The ends of such jobs still count as
+  inversions, but not as evidence of a wrong clock.
+
 >>> from flocktime.replay import read_log, replay
 >>> log = '''\\
 ... 2026-03-01 12:00:00.100 asks for stock
