@@ -23,7 +23,7 @@ def page(name: str) -> str:
 
 
 def test_generated_pages_are_up_to_date() -> None:
-    """They change with the metrics, the public names and the first sentences of their docstrings."""
+    """They change with the metrics, the public names and the methods of the main classes."""
     program = "import json; from tools.manual import reference; print(json.dumps(reference.pages()))"
     printed = subprocess.check_output([sys.executable, "-c", program], env=environment(FLOCKTIME_PURE="1"))
     stale = [name for name, text in json.loads(printed).items() if page(name) != text]
