@@ -27,7 +27,7 @@ def test_a_pane_takes_two_round_trips(database, tmp_path):
     """The server ends each reply with ``ReadyForQuery``."""
     table = database.table()
     table.write(pane("a"))
-    connection = table._database._db.pgconn
+    connection = table._store.database._db.pgconn
     with (tmp_path / "trace").open("w") as trace:
         connection.trace(trace.fileno())
         table.write(pane("b"))
@@ -48,7 +48,7 @@ def test_a_frozen_collector_loses_its_lock(database, monkeypatch):
     """Its successor can write, and the collector itself continues after the freeze."""
     frozen, successor = database.table(), database.table()
     frozen.write(pane("a"))
-    execute = frozen._database.execute
+    execute = frozen._store.database.execute
 
     def freeze_after(statements):
         rows = execute(statements)
@@ -56,8 +56,8 @@ def test_a_frozen_collector_loses_its_lock(database, monkeypatch):
         successor.write(pane("b"))
         return rows
 
-    monkeypatch.setattr(frozen._database, "_BEGIN", PostgreSQL._BEGIN.replace(f"'{FROZEN_S}s'", "'200ms'"))
-    monkeypatch.setattr(frozen._database, "execute", freeze_after)
+    monkeypatch.setattr(frozen._store.database, "_BEGIN", PostgreSQL._BEGIN.replace(f"'{FROZEN_S}s'", "'200ms'"))
+    monkeypatch.setattr(frozen._store.database, "execute", freeze_after)
     frozen.write(pane("c"))
     assert database.keys() == ["a", "b", "c"]
 

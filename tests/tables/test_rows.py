@@ -79,8 +79,8 @@ def test_results_of_pandas_keep_their_labels(database):
 def test_a_signal_handler_can_close_the_table(database, monkeypatch):
     """The write that it has interrupted is completed."""
     table = database.table()
-    execute = table._database.execute
-    monkeypatch.setattr(table._database, "execute", lambda statements: table.close() or execute(statements))
+    execute = table._store.database.execute
+    monkeypatch.setattr(table._store.database, "execute", lambda statements: table.close() or execute(statements))
     table.write(pane("a"))
     assert database.keys() == ["a"]
 

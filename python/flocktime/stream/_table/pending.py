@@ -1,0 +1,100 @@
+"""``Pending``: the panes for one transaction. A pane that a later pane replaces is neither encoded nor written."""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from typing import Final, NamedTuple
+
+from flocktime.stream._table import statements as sql
+from flocktime.stream._table.cells import key_id
+from flocktime.stream.outcomes import Pane
+
+ROWS_PER_STATEMENT: Final = 500
+#: The start and the end of a window.
+Bounds = tuple[object, object]
+
+
+class _Change(NamedTuple):
+    """The latest pane of a window, and the bounds of the rows that it or its dropped predecessors replace."""
+
+    pane: Pane
+    revision: int
+    replaced: set[Bounds]
+    #: Whether the pane also replaces a row of its own window that has a greater revision.
+    is_rewound: bool
+
+
+class Pending:
+    """The changes to one partition of a table, in the order of their panes.
+
+    Args:
+        can_rewind: Whether a pane can replace a pane with a greater index, as in a loop after Redis has lost writes. On Kafka,
+            the two indexes are not comparable.
+    """
+
+    def __init__(self, partition: int, run: str, *, can_rewind: bool = False) -> None:
+        self._partition, self._run, self._can_rewind = partition, run, can_rewind
+        #: By key, epoch and bounds.
+        self._changes: dict[tuple[str, int, Bounds], _Change] = {}
+
+    def __len__(self) -> int:
+        return len(self._changes)
+
+    def add(self, pane: Pane, revision: int | None = None) -> None:
+        """Add a pane, by default with its own revision. A repeat of an older pane does not displace a newer pane."""
+        changes, key, own = self._changes, key_id(pane.key), (pane.start, pane.end)
+        replaced, dropped, is_rewound = set[Bounds](), [], False
+        for old in pane.replaces:
+            bounds = old.start, old.end
+            earlier = changes.get((key, pane.epoch, bounds))
+            if earlier is None or earlier.pane.kind != "early":  # An early row is deleted because it is covered.
+                replaced.add(bounds)
+            if bounds == own:
+                is_rewound = self._can_rewind and old.index > pane.index
+            elif earlier is not None:
+                replaced = _united(replaced, earlier.replaced)
+                dropped.append(bounds)
+        if revision is None:
+            revision = sql.revision_of(pane)
+        if earlier := changes.get((key, pane.epoch, own)):
+            if earlier.revision > revision and not is_rewound:
+                pane, revision = earlier.pane, earlier.revision
+            replaced, is_rewound = _united(replaced, earlier.replaced), is_rewound or earlier.is_rewound
+        changes[key, pane.epoch, own] = _Change(pane, revision, replaced, is_rewound)
+        for bounds in dropped:  # This comes last, so that an interrupt loses no change.
+            changes.pop((key, pane.epoch, bounds), None)
+
+    def one_by_one(self) -> Iterator[sql.Statement]:
+        """The statements for any panes, including repeats."""
+        for row, obsolete in self._rows():
+            for place in obsolete:
+                yield sql.DELETE_WINDOW, place
+            yield sql.DELETE_COVERED, row
+            yield sql.UPSERT, row
+
+    def in_bulk(self) -> Iterator[sql.Statement]:
+        """The same statements, but each for many rows. That changes their order, so the panes must be from one pass."""
+        rows, places = [], []
+        for row, obsolete in self._rows():
+            rows.append(row)
+            places += obsolete
+        for statement, values in (sql.DELETE_WINDOW, places), (sql.DELETE_COVERED, rows), (sql.UPSERT, rows):
+            for first in range(0, len(values), ROWS_PER_STATEMENT):
+                yield statement, values[first : first + ROWS_PER_STATEMENT]
+
+    def _rows(self) -> Iterator[tuple[sql.Values, list[sql.Values]]]:
+        """Each row to write, and the rows to delete before it."""
+        for pane, revision, replaced, is_rewound in self._changes.values():
+            row = sql.place(pane, self._partition) | sql.content(pane, self._run) | {"revision": revision}
+            obsolete = [row | sql.bounds(*each) for each in replaced if each != (pane.start, pane.end)]
+            if is_rewound:
+                obsolete.append(row)
+            yield row, obsolete
+
+
+def _united(one: set[Bounds], other: set[Bounds]) -> set[Bounds]:
+    """Add the smaller set to the larger set. Copies would make the cost of a growing session quadratic."""
+    if len(one) < len(other):
+        one, other = other, one
+    one |= other
+    return one
