@@ -26,7 +26,7 @@ from tests.redis_streams.server import Server
 import flocktime.stream as fs
 from flocktime import Clock, Timestamp
 from flocktime.stream.redis import Writer, results
-from flocktime.stream.redis._checkpoints import Checkpoints
+from flocktime.stream.redis._sink import CallerSink
 
 EVENTS = fs.Stream(time="flocktime", max_delay=1)
 P95 = EVENTS.window(fs.Tumbling(10), by="path").agg(n=fs.count(), p95=fs.quantile("ms", 0.95))
@@ -99,7 +99,7 @@ def _peak_kib(url: str, events: int) -> int:
 
 def share_of_checkpoints(client: redis.Redis, events: int) -> float:
     """The share of a collector's CPU time for the checkpoints that it saves during a backlog."""
-    stop, unread, costs, save = threading.Event(), events, [], Checkpoints.save
+    stop, unread, costs, save = threading.Event(), events, [], CallerSink.save
 
     def count(_record: object) -> bool:
         nonlocal unread
@@ -116,7 +116,7 @@ def share_of_checkpoints(client: redis.Redis, events: int) -> float:
 
     paths = EVENTS.filter(count).window(fs.Session(86_400), by="order").agg(steps=fs.collect("path"))
     began = time.process_time()
-    with patch.object(Checkpoints, "save", timed_save):
+    with patch.object(CallerSink, "save", timed_save):
         list(results(paths, client, "events", name="paths", retention=None, stop=stop))
     if not costs:
         raise HarnessError("the backlog ended before the first checkpoint: raise --events")

@@ -13,6 +13,7 @@ import pytest
 from tests.redis_streams.collecting import QUICK, Collector, set_constants
 from tests.redis_streams.server import PROGRAM, Proxy, Server
 from tests.support import environment
+from tests.tables.storage import database  # noqa: F401  # a fixture
 
 
 @pytest.fixture

@@ -1,15 +1,21 @@
 """An empty database of either kind, which tests read through a connection of their own."""
 
 import json
+import shutil
 import sqlite3
+import subprocess
 from contextlib import closing, contextmanager, suppress
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 
 import pytest
 
 import flocktime.stream as fs
+from tests.databases import UNPRIVILEGED
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
+#: The tables that ``follow`` writes.
+FOLLOWED = "results", "flocktime_progress", "flocktime_checkpoints"
 DISCONNECT_OTHERS = """SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
     WHERE datname = current_database() AND pid <> pg_backend_pid()"""
 
@@ -22,6 +28,7 @@ def pane(key, minute=0, **value):
 class Database:
     def __init__(self, kind, url, connection):
         self.kind, self.url, self.connection = kind, url, connection
+        self._backups = 0
 
     def table(self, run="test"):
         return fs.Table(self.url, "results", run=run)
@@ -36,6 +43,21 @@ class Database:
 
     def keys(self):
         return [key for key, _ in self.rows()]
+
+    def counts(self):
+        return self.sql("SELECT records, late, bad FROM flocktime_progress ORDER BY partition")
+
+    def back_up(self):
+        """Copy the tables of ``follow`` while it does not write, and return the argument for ``restore``."""
+        self._backups += 1
+        for name in FOLLOWED:
+            self.sql(f"CREATE TABLE backup_{self._backups}_{name} AS SELECT * FROM {name}")
+        return self._backups
+
+    def restore(self, backup):
+        for name in FOLLOWED:
+            self.sql(f"DELETE FROM {name}")
+            self.sql(f"INSERT INTO {name} SELECT * FROM backup_{backup}_{name}")
 
 
 @contextmanager
@@ -59,6 +81,29 @@ def in_postgresql(host):
         connection.execute(DISCONNECT_OTHERS)
         connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO PUBLIC")
         yield Database("postgresql", url, connection)
+
+
+@contextmanager
+def through_pgbouncer(database, host):
+    """Yield the URL of a PgBouncer in transaction mode."""
+    import psycopg
+
+    from tests.campaigns.pipeline.processes import wait_for
+
+    if not shutil.which("pgbouncer"):
+        pytest.skip("PgBouncer is not installed")
+    settings = Path(host, "pgbouncer.ini")
+    settings.write_text(
+        f"[databases]\n* = host={host} user=postgres\n"
+        f"[pgbouncer]\nunix_socket_dir={host}\nauth_type=any\npool_mode=transaction\ndefault_pool_size=2\n"
+    )
+    url = f"{database.url}&port=6432"
+    with subprocess.Popen(["pgbouncer", settings], cwd="/", **UNPRIVILEGED) as bouncer:
+        try:
+            wait_for("PgBouncer", lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
+            yield url
+        finally:
+            bouncer.kill()
 
 
 @pytest.fixture(params=["sqlite", pytest.param("postgresql", marks=pytest.mark.processes)])

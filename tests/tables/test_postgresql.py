@@ -1,18 +1,13 @@
 """What only PostgreSQL has: connections that break, locks that expire, roles and PgBouncer."""
 
-import shutil
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 import psycopg
 import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._table.databases import FROZEN_S, PostgreSQL
-from tests.campaigns.pipeline.processes import wait_for
-from tests.databases import UNPRIVILEGED
-from tests.tables.storage import DISCONNECT_OTHERS, in_postgresql, pane
+from tests.tables.storage import DISCONNECT_OTHERS, in_postgresql, pane, through_pgbouncer
 
 pytestmark = pytest.mark.processes
 
@@ -98,28 +93,16 @@ def test_the_search_path_selects_a_schema(database):
     database.sql("DROP SCHEMA reports CASCADE")
 
 
-@pytest.mark.skipif(not shutil.which("pgbouncer"), reason="PgBouncer is not installed")
 def test_collectors_share_the_connections_of_pgbouncer(database, postgres):
     """In transaction mode, each write may get another connection of the server, and leaves no setting on it."""
-    settings = Path(postgres, "pgbouncer.ini")
-    settings.write_text(
-        f"[databases]\n* = host={postgres} user=postgres\n"
-        f"[pgbouncer]\nunix_socket_dir={postgres}\nauth_type=any\npool_mode=transaction\ndefault_pool_size=2\n"
-    )
-    url = f"{database.url}&port=6432"
 
     def collect(partition):
         with fs.Table(url, "results", run="test") as table:
             for minute in range(20):
                 table.write((partition, [pane("a", minute)]))
 
-    with subprocess.Popen(["pgbouncer", settings], cwd="/", **UNPRIVILEGED) as bouncer:
-        try:
-            wait_for("PgBouncer", lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
-            with ThreadPoolExecutor(4) as pool:
-                list(pool.map(collect, range(4)))
-            with psycopg.connect(url) as application:
-                assert application.execute("SHOW lock_timeout").fetchone() == ("0",)
-        finally:
-            bouncer.kill()
+    with through_pgbouncer(database, postgres) as url, ThreadPoolExecutor(4) as pool:
+        list(pool.map(collect, range(4)))
+        with psycopg.connect(url) as application:
+            assert application.execute("SHOW lock_timeout").fetchone() == ("0",)
     assert len(database.rows()) == 80
