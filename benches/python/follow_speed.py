@@ -30,7 +30,7 @@ from tests.redis_streams.server import Server, connect
 import flocktime.stream as fs
 from flocktime.stream import kafka, redis
 
-QUERY = fs.Stream(max_delay=0).window(fs.Tumbling(60), by="key").agg(n=fs.count())
+QUERY = fs.Stream(max_delay=1).window(fs.Tumbling(60), by="key").agg(n=fs.count())
 #: The number of windows in each backlog.
 BACKLOGS = {"single": 1, "short": 5, "long": 50}
 MAX_COST = {"redis": 0.1, "kafka": 0.4}
@@ -49,7 +49,7 @@ def events(keys: int, windows: int) -> Iterator[Event]:
     for window in range(windows):
         yield from (Event(0, {"key": f"pump-{key}"}, start_ms + 60_000 * window) for key in range(keys))
     for value in {"key": "last"}, {}:
-        yield Event(0, value, start_ms + 60_000 * windows)
+        yield Event(0, value, start_ms + 60_000 * windows + 1000)
 
 
 def collect(address: str, backlog: str, url: str, name: str) -> Cost:
@@ -115,7 +115,7 @@ def speed(*, keys: int) -> figures.Table:
             measure(report, database, "redis", server.url, keys)
         with TemporaryDirectory() as folder, started(Path(folder), os.environ["KAFKA_JARS"]) as broker:
             for backlog, windows in BACKLOGS.items():
-                broker.create(backlog, message_timestamp_after_max_ms="0")
+                broker.create(backlog, message_timestamp_after_max_ms="1000")
                 broker.send(backlog, events(keys, windows))
             measure(report, database, "kafka", broker.address, keys)
     return report

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from functools import cache
 from typing import Final, NamedTuple
 
 from flocktime.stream._table import statements as sql
@@ -47,7 +48,8 @@ class Pending:
         for old in pane.replaces:
             bounds = old.start, old.end
             earlier = changes.get((key, pane.epoch, bounds))
-            if earlier is None or earlier.pane.kind != "early":  # An early row is deleted because it is covered.
+            is_unwritten_early = earlier is not None and old.kind == earlier.pane.kind == "early"
+            if not is_unwritten_early:  # If an earlier pass has written that row, it is deleted because it is covered.
                 replaced.add(bounds)
             if bounds == own:
                 is_rewound = self._can_rewind and old.index > pane.index
@@ -84,9 +86,11 @@ class Pending:
 
     def _rows(self) -> Iterator[tuple[sql.Values, list[sql.Values]]]:
         """Each row to write, and the rows to delete before it."""
-        for pane, revision, replaced, is_rewound in self._changes.values():
-            row = sql.place(pane, self._partition) | sql.content(pane, self._run) | {"revision": revision}
-            obsolete = [row | sql.bounds(*each) for each in replaced if each != (pane.start, pane.end)]
+        bounds = cache(sql.bounds)  # All keys of a window have the same bounds.
+        for (key, epoch, own), (pane, revision, replaced, is_rewound) in self._changes.items():
+            place = {"key_id": key, "partition": self._partition, "epoch": epoch, "revision": revision}
+            row = place | bounds(*own) | sql.content(pane, self._run)
+            obsolete = [place | bounds(*each) for each in replaced if each != own]
             if is_rewound:
                 obsolete.append(row)
             yield row, obsolete
