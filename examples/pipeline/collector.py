@@ -1,12 +1,13 @@
 """A collector that runs two queries over the services' events, and stores each query's panes in an SQLite table."""
 
 import asyncio
+import threading
 from pathlib import Path
 
-import redis.asyncio
+import redis
 
 import flocktime.stream as fs
-from flocktime.stream.redis import results_async
+from flocktime.stream.redis import results
 
 EVENTS = fs.Stream(time="flocktime", max_delay=1).filter(lambda event: "order" in event)
 QUERIES = {
@@ -15,17 +16,17 @@ QUERIES = {
 }
 
 
-async def run_query(client: redis.asyncio.Redis, file: Path, name: str) -> None:
-    source = results_async(QUERIES[name], client, "events", name=name, retention=3600)
-    with fs.Table(file, name, run=source) as table:
-        async for pane in source:
-            await asyncio.to_thread(table.write, pane)
+def run_query(url: str, file: Path, name: str, stop: threading.Event) -> None:
+    with redis.Redis.from_url(url, socket_timeout=5) as client, fs.Table(file, name) as table:
+        table.follow(results(QUERIES[name], client, "events", name=name, retention=172_800, stop=stop))
 
 
 async def run_queries(url: str, file: Path) -> None:
-    async with redis.asyncio.Redis.from_url(url, socket_timeout=5) as client, asyncio.TaskGroup() as tasks:
-        for name in QUERIES:
-            tasks.create_task(run_query(client, file, name))
+    stop = threading.Event()
+    try:
+        await asyncio.gather(*(asyncio.to_thread(run_query, url, file, name, stop) for name in QUERIES))
+    finally:
+        stop.set()  # If a query fails or this task is cancelled, the threads must end too.
 
 
 def collect(url: str, file: Path) -> None:

@@ -55,6 +55,7 @@ def main() -> None:
                 for name in QUERIES:
                     wait_for_orders(db, name, 6)
             print_results(db)
+            print_progress(db)
 
 
 def print_results(db: sqlite3.Connection) -> None:
@@ -65,6 +66,13 @@ def print_results(db: sqlite3.Connection) -> None:
     for start, end, text in windows:
         value = json.loads(text)
         print(f"{start} to {end} UTC: {value['n']} events, p95 latency {value['p95']:.0f} ms")
+
+
+def print_progress(db: sqlite3.Connection) -> None:
+    print()
+    progress = "SELECT table_name, time(complete_until), records, late, bad FROM flocktime_progress ORDER BY table_name"
+    for name, until, records, late, bad in db.execute(progress):
+        print(f"The table '{name}' is complete until {until} UTC: {records} events read, {late} late, {bad} bad.")
 
 
 def wait_for_orders(db: sqlite3.Connection, name: str, orders: int) -> None:
@@ -78,7 +86,7 @@ def wait_for_orders(db: sqlite3.Connection, name: str, orders: int) -> None:
 
 def stored_events(db: sqlite3.Connection, name: str) -> int:
     if not db.execute("SELECT 1 FROM sqlite_master WHERE name = ?", [name]).fetchall():
-        return 0  # The first result creates the table.
+        return 0  # The collector creates the table.
     return sum(json.loads(text)["n"] for (text,) in db.execute(f"SELECT value FROM {name}"))
 
 

@@ -40,11 +40,11 @@ def database(postgres):
     url = f"postgresql://postgres@/postgres?host={postgres}"
     yield url
     with psycopg.connect(url) as db:
-        db.execute("DROP TABLE IF EXISTS minutes, kafka_paths")
+        db.execute("DROP TABLE IF EXISTS minutes, kafka_paths, flocktime_progress, flocktime_checkpoints")
 
 
 def select(database, statement):
-    """There are no rows until the first result has created the table."""
+    """There are no rows until the collector has created the table."""
     with suppress(psycopg.errors.UndefinedTable), psycopg.connect(database) as db:
         return db.execute(statement).fetchall()
     return []
@@ -172,6 +172,9 @@ def test_the_pipeline_stores_the_paths_of_an_idle_topic(broker, database, collec
     subprocess.run([sys.executable, "-P", "-c", script], env=environment(), check=True)
     wait_for_paths(database, collector("orders"), [(order, "early", ["placed", "paid"]) for order in "78"])
     assert dict(select(database, "SELECT key, partition FROM kafka_paths")) == {"7": 3, "8": 3}
+    # Three partitions have never had a message, and are healthy. The fifth partition does not exist.
+    alert = source("guide/pipeline.md", "generate_series", ("'paths', 1", "'kafka_paths', 5"))
+    until(lambda: select(database, alert) == [("kafka_paths", 4, None, None)], lambda: select(database, alert))
 
 
 @pytest.mark.parametrize("restart", [False, True])

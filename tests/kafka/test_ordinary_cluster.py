@@ -23,6 +23,7 @@ from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 import flocktime.stream as fs
+from flocktime.stream._table.progress import Progress
 from flocktime.stream.kafka import MessageAside, RecordsDeleted, results
 from tests.docs.pages import source
 from tests.kafka.broker import Broker, Event, until
@@ -225,13 +226,15 @@ def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings, mon
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        write = fs.Table.write
+        commit = Progress.commit
 
-        def write_and_cancel(table: fs.Table, result: Any) -> None:
-            write(table, result)
-            loop.call_soon_threadsafe(task.cancel)
+        def commit_and_cancel(progress: Progress, checkpoint: Any = None) -> None:
+            has_panes = bool(progress.pending)
+            commit(progress, checkpoint)
+            if has_panes:
+                loop.call_soon_threadsafe(task.cancel)
 
-        monkeypatch.setattr(fs.Table, "write", write_and_cancel)
+        monkeypatch.setattr(Progress, "commit", commit_and_cancel)
         task = asyncio.create_task(names["count"](":memory:"))
         await asyncio.wait([task])
 

@@ -20,6 +20,9 @@ GAP_S = 5
 PATIENCE_S = 90
 GUIDE_CLIENT = 'redis.Redis.from_url(os.environ["REDIS_URL"], socket_timeout=5)'
 CLIENT = 'redis.Sentinel([("127.0.0.1", int(os.environ["PORT"]))]).master_for("shop", socket_timeout=5)'
+FOLLOW = source("guide/pipeline.md", "# collector.py\n", (GUIDE_CLIENT, CLIENT))
+#: The same collector with the reference's loop, which skips no order here.
+WRITE = FOLLOW[: FOLLOW.index("fs.Table(")] + source("reference/tables.md", "table.write", ("!= 13", "is not None"))
 #: Each event also goes to the stream ``plain``, through a writer with default settings.
 SERVICE = f"""
 import json, os, sys, redis
@@ -47,7 +50,7 @@ class Shop:
         pushed: The number of events in each stream, if none is lost.
     """
 
-    def __init__(self, stack, folder, rng):
+    def __init__(self, stack, folder, rng, collector):
         self._stack, self._rng = stack, rng
         self.log, self._database = folder / "log", folder / "results.db"
         self.orders, self.pushed = defaultdict(list), 0
@@ -56,7 +59,7 @@ class Shop:
         self._replica = stack.enter_context(Server(*options, "--replicaof", "127.0.0.1", self.primary.port))
         wait_until(self._is_replicated, PATIENCE_S)
         self._sentinel = stack.enter_context(Sentinel(self.primary))
-        self._python(source("guide/pipeline.md", "# collector.py\n", (GUIDE_CLIENT, CLIENT)))
+        self._python(collector)
         self._quiet, *self._busy = (self._python(SERVICE, skew_s) for skew_s in (0.1, -0.2, 0.2))
         for service in (self._quiet, *self._busy):
             self._push(service, {"started": True})

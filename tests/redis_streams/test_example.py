@@ -34,6 +34,8 @@ def test_each_event_is_counted_once_and_in_causal_order():
     windows = re.findall(r"(\d+) events, p95 latency (\d+) ms", output)
     assert sum(int(count) for count, _ in windows) == 18
     assert all(5 <= int(p95) <= 50 for _, p95 in windows)
+    progress = re.findall(r"'(\w+)' is complete until [\d:]{8} UTC: 36 events read, 0 late, 0 bad", output)
+    assert progress == ["latency", "paths"]
 
 
 def test_a_missing_server_is_explained(tmp_path):

@@ -1,14 +1,12 @@
 """The programs of the pipeline guide, extracted from the page and run with the reference's ACL rules."""
 
 import json
-import re
 import shlex
 import socket
 import sqlite3
 import subprocess
 import sys
 from contextlib import ExitStack, closing
-from select import select
 
 import httpx
 import psycopg
@@ -17,10 +15,11 @@ import pytest
 import flocktime.stream as fs
 from flocktime import Clock, Timestamp
 from flocktime.stream.redis import Writer
+from tests.databases import postgres_tool
 from tests.docs.pages import source
 from tests.redis_streams import collecting
 from tests.redis_streams.server import PROGRAM, Server
-from tests.support import ROOT, environment
+from tests.support import environment
 
 pytestmark = pytest.mark.processes
 GUIDE = "guide/pipeline.md"
@@ -70,6 +69,17 @@ def python(server):
         yield start
 
 
+@pytest.fixture
+def url(postgres):
+    """The URL of an empty PostgreSQL database, whose server has the role ``dashboard``."""
+    with psycopg.connect(host=postgres, user="postgres", autocommit=True) as db:
+        db.execute("CREATE DATABASE guide")
+        db.execute("CREATE ROLE dashboard")
+        yield f"postgresql://postgres@/guide?host={postgres}"
+        db.execute("DROP DATABASE guide WITH (FORCE)")
+        db.execute("DROP ROLE dashboard")
+
+
 def rows(table="paths"):
     """The committed keys and values."""
     with closing(sqlite3.connect("results.db", timeout=60)) as db:
@@ -91,7 +101,7 @@ def wait_until(condition, collector):
 
 @pytest.mark.parametrize(
     ("page", "name", "most"),
-    [(GUIDE, "service.py", 4), (GUIDE, "collector.py", 8), ("guide/kafka.md", "kafka_collector.py", 8)],
+    [(GUIDE, "service.py", 4), (GUIDE, "collector.py", 5), ("guide/kafka.md", "kafka_collector.py", 5)],
 )
 def test_the_programs_are_short(page, name, most):
     """A collector includes its sink. Imports and comments do not count."""
@@ -99,12 +109,11 @@ def test_the_programs_are_short(page, name, most):
     assert len([line for line in lines if line and not line.startswith(("#", "import ", "from "))]) <= most
 
 
-def test_the_program_of_the_readme_prints_a_path(python, server):
+def test_the_program_of_the_readme_stores_a_path(python, server):
     """Only its port and its waits are replaced. With the lateness, a stalled writer's event still counts."""
     changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ("Session(5)", "Session(1), lateness=90")
-    program = python("service", "-uc", source("../README.md", "Writer(", *changes), stdout=subprocess.PIPE)
-    assert select([program.stdout], [], [], 90)[0]
-    assert program.stdout.readline() == b"7 {'steps': ['paid']}\n"
+    wait_until(rows, python("service", "-c", source("../README.md", "Writer(", *changes)))
+    assert rows() == [("7", {"steps": ["paid"]})]
 
 
 def query_of(program):
@@ -144,7 +153,7 @@ def test_the_unit_tests_need_no_server(python, server, tmp_path, monkeypatch):
 
 
 def test_a_result_that_the_database_always_rejects_can_be_skipped(python, server):
-    """The failed collector releases its lease. With the guide's line, its successor stores the following result."""
+    """The failed collector releases its lease. The reference's loop stores the next result, and ``follow`` continues."""
     ms = 1000 * (server.client.time()[0] - 120)
     add(server, ms, {"order": 12, "step": "paid"})
     collector = python("collector", "collector.py")
@@ -157,9 +166,14 @@ def test_a_result_that_the_database_always_rejects_can_be_skipped(python, server
         add(server, ms, {"order": order, "step": "paid"}, delay_ms=120_000)
     assert collector.wait(60) == 1
     assert not server.client.hexists("flocktime:checkpoint:{events}:paths", "owner")
-    (line,) = re.findall(r"`(if .*: continue)`", (ROOT / "docs" / GUIDE).read_text())
-    program = source(GUIDE, "# collector.py\n", ("table.write", f"{line}\n        table.write"))
-    wait_until(lambda: [key for key, _ in rows()] == ["12", "14"], python("collector", "-c", program))
+    program = source(GUIDE, "# collector.py\n").partition("fs.Table(")[0] + source("reference/tables.md", "table.write")
+    loop = python("collector", "-c", program)
+    wait_until(lambda: [key for key, _ in rows()] == ["12", "14"], loop)
+    wait_until(lambda: server.client.xinfo_groups("events")[0]["lag"] == 0, loop)
+    loop.terminate()
+    loop.wait(60)
+    add(server, ms, {"order": 15, "step": "paid"}, delay_ms=120_000)
+    wait_until(lambda: [key for key, _ in rows()] == ["12", "14", "15"], python("collector", "collector.py"))
 
 
 def test_the_second_query_omits_other_events_silently(python, server):
@@ -176,9 +190,9 @@ def test_the_second_query_omits_other_events_silently(python, server):
     assert rows("latency") == [("/pay", {"n": 2, "p95": 31})]
 
 
-def test_a_delayed_event_merges_two_rows_in_postgresql(python, server, postgres):
+def test_a_delayed_event_merges_two_rows_in_postgresql(python, server, url):
     """Only ``DATABASE_URL`` differs. The payment arrives after the sessions before and after it have closed."""
-    url, ms = f"postgresql://postgres@/postgres?host={postgres}", 1000 * (server.client.time()[0] - 120)
+    ms = 1000 * (server.client.time()[0] - 120)
     add(server, ms, {"order": 7, "step": "placed"})
     add(server, ms + 8000, {"order": 7, "step": "sent"})
     add(server, ms + 4000, {"order": 7, "step": "paid"}, delay_ms=30_000)
@@ -187,7 +201,61 @@ def test_a_delayed_event_merges_two_rows_in_postgresql(python, server, postgres)
         wait_until(lambda: db.execute("SELECT to_regclass('paths')").fetchone()[0], collector)
         expected = [("7", ["placed", "paid", "sent"])]
         wait_until(lambda: db.execute("SELECT key, value -> 'steps' FROM paths").fetchall() == expected, collector)
-        db.execute("DROP TABLE paths")
+
+
+def test_a_restored_backup_heals(python, server, url):
+    """The guide's commands lose a row, and the collector computes it again. The ``REVOKE`` hides only the checkpoints."""
+    ms = 1000 * (server.client.time()[0] - 30)
+
+    def run(tool):
+        command = shlex.split(source(GUIDE, tool, ("$DATABASE_URL", url)))
+        subprocess.run([postgres_tool(tool), *command[1:]], check=True)
+
+    def keys():
+        return [key for (key,) in db.execute("SELECT key FROM paths ORDER BY key")]
+
+    with psycopg.connect(url, autocommit=True) as db:
+        add(server, ms, {"order": 7, "step": "paid"})
+        collector = python("collector", "collector.py", database=url)
+        wait_until(lambda: db.execute("SELECT to_regclass('paths')").fetchone()[0] and keys(), collector)
+        run("pg_dump")
+        add(server, ms - 200, {"order": 8, "step": "paid"}, delay_ms=30_000)
+        wait_until(lambda: keys() == ["7", "8"] and server.client.xinfo_groups("events")[0]["lag"] == 0, collector)
+        collector.terminate()
+        collector.wait(60)
+        run("pg_restore")
+        assert keys() == ["7"]
+        wait_until(lambda: keys() == ["7", "8"], python("collector", "collector.py", database=url))
+
+        db.execute("GRANT SELECT ON ALL TABLES IN SCHEMA public TO dashboard")
+        db.execute(source(GUIDE, "REVOKE"))
+        db.execute("SET ROLE dashboard")
+        assert db.execute("SELECT records FROM flocktime_progress").fetchall() == [(2,)]
+        with pytest.raises(psycopg.errors.InsufficientPrivilege):
+            db.execute("SELECT state FROM flocktime_checkpoints")
+
+
+def test_the_alert_returns_exactly_the_unhealthy_partitions(python, url):
+    """A collector on an empty stream is healthy. NULL and a missing row never hide a problem."""
+    # The minutes since updated_at, complete_until and idle_until.
+    healthy = {"busy": (0, 1, None), "quiet": (0, 600, 1), "empty": (0, None, 1), "busy again": (0, 1, 600)}
+    unhealthy = {"stopped": (2, 2, 2), "behind": (0, 6, None), "unknown": (0, None, None), "future": (0, -600, 1)}
+    cases = healthy | unhealthy
+    names = [*cases, "missing"]
+    alert = source(GUIDE, "generate_series", ("('paths', 1)", f"('paths', 1), ('topic', {len(names)})"))
+    insert = """INSERT INTO flocktime_progress (table_name, partition, updated_at, complete_until, idle_until)
+        VALUES ('topic', %s, now() - make_interval(mins => %s),
+        now() - make_interval(mins => %s), now() - make_interval(mins => %s))"""
+    collector = python("collector", "collector.py", database=url)
+    with psycopg.connect(url, autocommit=True) as db:
+        wait_until(lambda: db.execute("SELECT to_regclass('paths')").fetchone()[0], collector)
+        wait_until(lambda: not db.execute(source(GUIDE, "generate_series")).fetchall(), collector)
+        with db.transaction():  # now() stands still.
+            for partition, minutes in enumerate(cases.values()):
+                db.execute(insert, [partition, *minutes])
+            assert {names[row[1]] for row in db.execute(alert) if row[0] == "topic"} == {*unhealthy, "missing"}
+            db.execute("DELETE FROM flocktime_progress")
+            assert len(db.execute(alert).fetchall()) == 1 + len(names)
 
 
 @pytest.mark.parametrize("stream", ["events", "new-events"])

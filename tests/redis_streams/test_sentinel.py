@@ -1,4 +1,4 @@
-"""Planned failovers with a real Sentinel: one, or 20 with ``--campaign``."""
+"""Planned failovers with a real Sentinel: one for each kind of collector, or 20 with ``--campaign``."""
 
 import re
 from concurrent.futures import ThreadPoolExecutor
@@ -8,7 +8,7 @@ from random import Random
 import pytest
 
 from tests.redis_streams.collecting import wait_until
-from tests.redis_streams.sentinel_shop import Shop
+from tests.redis_streams.sentinel_shop import FOLLOW, WRITE, Shop
 from tests.redis_streams.server import PROGRAM
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")]
@@ -19,9 +19,9 @@ def logged_loss(shop):
     return sum(int(count.replace(",", "")) for count in counts)
 
 
-def check_failovers(folder, rng, failovers):
+def check_failovers(folder, rng, failovers, collector):
     with ExitStack() as stack:
-        shop = Shop(stack, folder, rng)
+        shop = Shop(stack, folder, rng, collector)
         for _ in range(failovers):
             shop.fail_over()
         client, expected = shop.primary.client, shop.expected_rows()
@@ -35,10 +35,12 @@ def check_failovers(folder, rng, failovers):
         assert client.xlen("plain") < client.xlen("events") == shop.pushed
 
 
-def test_planned_failovers_leave_the_right_rows(tmp_path_factory, rng, campaign):
+@pytest.mark.parametrize("collector", [FOLLOW, WRITE], ids=["follow", "write"])
+def test_planned_failovers_leave_the_right_rows(tmp_path_factory, rng, campaign, collector):
     """With ``resend``, the guide's table is exact. A writer without it logs exactly how many events are lost."""
     shops, failovers = (5, 4) if campaign else (1, 1)
     with ThreadPoolExecutor(shops) as pool:
         folders = [tmp_path_factory.mktemp("shop") for _ in range(shops)]
-        for check in [pool.submit(check_failovers, folder, Random(rng.random()), failovers) for folder in folders]:
+        checks = [pool.submit(check_failovers, each, Random(rng.random()), failovers, collector) for each in folders]
+        for check in checks:
             check.result()
