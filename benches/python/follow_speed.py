@@ -115,7 +115,7 @@ def speed(*, keys: int) -> figures.Table:
             measure(report, database, "redis", server.url, keys)
         with TemporaryDirectory() as folder, started(Path(folder), os.environ["KAFKA_JARS"]) as broker:
             for backlog, windows in BACKLOGS.items():
-                broker.create(backlog, message_timestamp_after_max_ms="1000")
+                broker.create(backlog)
                 broker.send(backlog, events(keys, windows))
             measure(report, database, "kafka", broker.address, keys)
     return report
