@@ -6,7 +6,7 @@ import csv
 import io
 import json
 import random
-from datetime import timedelta
+from datetime import datetime, timedelta
 
 import pytest
 
@@ -192,3 +192,27 @@ def test_a_json_array_becomes_json_lines(indent, merge, monkeypatch) -> None:
     monkeypatch.setattr(files, "BLOCK_BYTES", 1000)
     output = merge("--no-prefix", a=json.dumps(rows()[::-1], indent=indent).encode())[1]
     assert list(map(json.loads, output.splitlines())) == rows()
+
+
+@pytest.mark.parametrize("has_format", [False, True])
+@pytest.mark.parametrize(
+    ("time", "form", "utc"),
+    [
+        ("20:05:10 GMT+8", "%T %Z", "12:05"),
+        ("14:05:10 UTC+2", "%T %Z", "12:05"),
+        ("08:35:10 GMT-3:30", "%T %Z", "12:05"),
+        ("13:05:10 GMT+0100", "%T %Z%z", "12:05"),
+        ("10:05:10 PM GMT+10", "%r %Z", "12:05"),
+        ("5:35:10 p. m. GMT+5:30", "%r %Z", "12:05"),
+        ("12:05:10 a. m.", "%r", "00:05"),
+        ("1:05:10 p.m.", "%T %p", "13:05"),
+        ("1:05:10\u202fp.\xa0m.", "%r", "13:05"),
+        ("1:05:10\xa0p.\u202fm.", "%r", "13:05"),
+    ],
+)
+def test_short_offsets_and_spanish_afternoons_are_applied(time, form, utc, has_format, merge) -> None:
+    """The line stands between the seconds before and after it, also with ``--time-format``."""
+    before, after = (Timestamp.from_datetime(datetime.fromisoformat(f"2026-03-13T{utc}:{s:02}Z")) for s in (9, 11))
+    lines = [f"{before} before", f"2026-03-13 {time} INFO paid", f"{after} after"]
+    options = ["--time-format", f"%F {form}"] if has_format else []
+    assert merge("--no-prefix", *options, web=lines[1:2], stock=lines[::2])[:2] == (0, text_of(lines))
