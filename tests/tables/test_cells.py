@@ -1,0 +1,47 @@
+"""How a table encodes pydantic models."""
+
+import json
+from decimal import Decimal
+from typing import Any
+
+import pytest
+
+from flocktime.stream._table.cells import key_id, key_text, to_json
+
+pydantic = pytest.importorskip("pydantic")
+
+
+class Event(pydantic.BaseModel, frozen=True):
+    item: Any
+
+
+def test_a_model_in_a_value_becomes_an_object():
+    """Nested models do too. A ``Decimal`` keeps its digits, and a secret stays masked."""
+    value = {"all": [Event(item=Event(item=Decimal("1.10"))), Event(item=pydantic.SecretStr("password"))]}
+    assert to_json(value) == '{"all": [{"item": {"item": 1.10}}, {"item": "**********"}]}'
+
+
+def test_a_model_in_a_key_keeps_its_text():
+    """Stored rows are found by this text."""
+    event = Event(item=7)
+    assert (key_text(event), key_id(event)) == ("item=7", 'Event"item=7"')
+    assert (key_text((event, 1)), key_id((event, 1))) == ('["item=7", 1]', '[Event"item=7",1]')
+    assert key_text({"a": event}) == '{"a": "item=7"}'
+    assert to_json({event: 1}) == '{"item=7": 1}'
+
+
+def test_a_model_keeps_the_text_that_its_class_defines():
+    """Its author has chosen how it is stored."""
+
+    class Named(Event, frozen=True):
+        def __str__(self):
+            return "seven"
+
+    assert to_json(Named(item=7)) == '"seven"'
+
+
+@pytest.mark.parametrize("item", [object(), frozenset([Event(item=7)])])
+def test_a_model_that_json_cannot_represent_is_stored_as_text(item):
+    """An error would stop the collector again at each restart."""
+    event = Event(item=item)
+    assert json.loads(to_json(event)) == str(event)
