@@ -7,6 +7,7 @@ import sqlite3
 import subprocess
 import sys
 from contextlib import ExitStack, closing
+from datetime import UTC, datetime
 
 import httpx
 import psycopg
@@ -188,6 +189,16 @@ def test_the_second_query_omits_other_events_silently(python, server):
     collector.terminate()
     assert collector.communicate(timeout=60)[1] == b""
     assert rows("latency") == [("/pay", {"n": 2, "p95": 31})]
+
+
+def test_the_revenue_of_an_open_day_is_exact(python):
+    """A sum of floats would differ. In the chosen zone, it is about noon, so the day cannot close during the test."""
+    script = "import decimal, service\nfor _ in range(1000): service.events.push({'amount': decimal.Decimal('19.99')})"
+    assert python("service", "-c", script).wait(60) == 0
+    zone = f"Etc/GMT{datetime.now(UTC).hour - 12:+}"
+    program = source(GUIDE, "# collector.py\n", ("paths", "revenue"))
+    program = program.replace(query_of(program), source(GUIDE, "revenue = ", ("Europe/Berlin", zone)))
+    wait_until(lambda: rows("revenue") == [(None, {"total": 19990})], python("collector", "-c", program))
 
 
 def test_a_delayed_event_merges_two_rows_in_postgresql(python, server, url):
