@@ -105,3 +105,17 @@ def test_no_error_shows_a_password(arguments, tmp_path, monkeypatch):
         fs.Table(*arguments)
     assert "secret" not in "".join(traceback.format_exception(refused.value))
     assert list(tmp_path.iterdir()) == []
+
+
+@pytest.mark.parametrize("option", ["supa", "pgbouncer", "schema"])
+def test_an_unknown_option_is_named(option):
+    """Some providers add such options to their URLs."""
+    pytest.importorskip("psycopg")
+    with pytest.raises(ValueError, match=f"remove the option '{option}'"):
+        fs.Table(f"postgresql://user:secret@/shop?host=/nowhere&{option}=x", "results")
+
+
+def test_wrong_times_in_between_are_shown():
+    """It is not the tuple that is wrong."""
+    with pytest.raises(TypeError, match="got '2026-01-01' and None"):
+        fs.Table(":memory:", "results").replace([], between=("2026-01-01", None))

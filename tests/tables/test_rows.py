@@ -168,3 +168,36 @@ def test_the_examples_of_the_methods_run(method):
     [examples] = doctest.DocTestFinder().find(method, globs={})
     failed, attempted = doctest.DocTestRunner(verbose=False).run(examples)
     assert attempted > failed == 0
+
+
+def test_a_burst_of_corrections_is_encoded_once(database):
+    """Only the last pane has a value that a table can store."""
+    panes = [pane("a", n=object())]
+    for index, value in enumerate([object(), 3], 1):
+        panes.append(pane("a", n=value)._replace(kind="late", index=index, replaces=(panes[-1],)))
+    database.table().write((0, panes))
+    assert database.rows() == [("a", {"n": 3})]
+
+
+@pytest.mark.parametrize(
+    ("partition", "key", "minute", "warnings"),
+    [(0, "a", 5, 1), (9, "a", 5.5, 1), (3, "a", 5, 0), (0, "b", 5, 0), (0, "a", 4, 0), (9, "a", 6, 0)],
+)
+def test_partial_rows_are_reported_once(database, partition, key, minute, warnings, caplog):
+    """Each member has one partition. A key that has moved between two windows is not split."""
+    database.table().write((3, [pane("a", 0), pane("a", 5), pane("a", 9)]))
+    other = database.table()
+    for _ in range(2):
+        other.write((partition, [pane(key, minute)]))
+    assert ["partial rows" in each and "on purpose" in each for each in caplog.messages] == [True] * warnings
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_batch_can_read_its_own_file(database, monkeypatch):
+    """Waiting for the open cursor would never end. The file switches to WAL once the cursor is exhausted."""
+    monkeypatch.setattr("flocktime.stream._table.databases.WAIT_S", 10**6)
+    database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
+    cursor = database.connection.execute("SELECT * FROM events")
+    database.table(run=None).replace(pane(key) for (key,) in cursor)
+    assert (database.keys(), database.sql("PRAGMA journal_mode")) == (["a", "b", "c"], [("wal",)])
+    assert len(database.sql("SELECT * FROM results WHERE window_start >= datetime('2026-01-01T00:00:00+00:00')")) == 3
