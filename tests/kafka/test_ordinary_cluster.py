@@ -262,13 +262,13 @@ def test_a_wrong_definition_commits_nothing(
         until(lambda: member.has(truth(settings, events)))
 
 
-def test_a_job_that_skips_all_messages_commits_nothing(broker: Broker, settings: Settings, caplog: Any) -> None:
-    """A misspelt header does not use up the topic either."""
+def test_a_job_that_skips_all_messages_commits_them(broker: Broker, settings: Settings, caplog: Any) -> None:
+    """It also warns, because a header may be misspelt."""
     broker.create(settings.topic)
     broker.send(settings.topic, a_log(10, now() - HOUR, partitions=1))
     with running(settings, records=lambda _: None):
         until(lambda: "has skipped all messages" in caplog.text)
-    assert max(positions(broker, settings)) < 0
+    assert positions(broker, settings) == [10]
 
 
 def test_single_messages_after_the_end_of_the_log(broker: Broker, settings: Settings) -> None:

@@ -1,9 +1,14 @@
 """A member warns if its query does not seem to fit the topic."""
 
+from contextlib import closing
+
 import pytest
+from prometheus_client import CollectorRegistry
 
 import flocktime.stream as fs
-from flocktime import Timestamp
+from flocktime import Clock, Timestamp
+from flocktime.integrations.prometheus import FlocktimeCollector
+from flocktime.stream.kafka import results
 from tests.kafka.broker import Event, until
 from tests.kafka.test_kafka import HOUR, now, settings  # noqa: F401
 from tests.kafka.test_ordinary_cluster import positions, running
@@ -37,17 +42,34 @@ def test_split_keys_and_ignored_timestamps_are_reported_once(broker, settings, c
     assert warnings() == [1, 1, 0]
 
 
-def test_commits_begin_with_the_first_match_of_a_filter(broker, settings, caplog):
-    """A misspelt filter does not use up the topic. After one match, omitted records are committed in all partitions."""
+def test_omitted_messages_are_committed(broker, settings, caplog):
+    """A member whose partitions never match the filter keeps up with the retention, even after a bad message."""
     ms = now() - HOUR
-    omitted = [Event(0, {}, ms), Event(1, {}, ms)]
     broker.create(settings.topic, 2)
-    broker.send(settings.topic, omitted)
+    broker.send(settings.topic, [Event(0, {}, ms), Event(1, {}, ms)])
     with running(settings, PATHS):
-        until(lambda: "the filter has omitted all 2 records" in caplog.text)
-        assert max(positions(broker, settings)) < 0
-        broker.send(settings.topic, [Event(0, {"order": 1, "step": 0}, ms)])
-        until(lambda: positions(broker, settings) == [2, 1])
-        broker.send(settings.topic, omitted)
-        until(lambda: positions(broker, settings) == [3, 2])
-    assert caplog.text.count("no position is committed") == 1
+        until(lambda: "the filter has omitted all 2 records" in caplog.text and positions(broker, settings) == [1, 1])
+        broker.send(settings.topic, [Event(0, b"bad", ms), Event(0, {}, ms)])
+        until(lambda: "could be used so far, and only a new group.id" in caplog.text)
+        until(lambda: positions(broker, settings) == [3, 1])
+    assert caplog.text.count("has omitted all") == 1
+
+
+def test_the_lag_shows_a_blocked_query(broker, settings):
+    """Another query on the same topic keeps up, and is polling during the scrapes."""
+    registry = CollectorRegistry()
+    registry.register(FlocktimeCollector(Clock()))
+    ms, step = now() - HOUR, {"order": 1, "step": 0}
+    broker.create(settings.topic)
+    broker.send(settings.topic, [Event(0, step, ms)])
+    config = {"bootstrap.servers": broker.address, "group.id": f"{settings.topic}-blocked"}
+
+    def gauges():
+        labels = {"partition": f"{settings.topic}/0"}
+        return [registry.get_sample_value(f"flocktime_kafka_{name}", labels) for name in ("position", "lag")]
+
+    with closing(results(PATHS, config, settings.topic)) as blocked, running(settings, PATHS):
+        next(blocked)
+        broker.send(settings.topic, [Event(0, step, ms)] * 100)
+        until(lambda: gauges() == [1, 100] and positions(broker, settings) == [101], gauges)
+        assert gauges() == [1, 100]

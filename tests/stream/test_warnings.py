@@ -55,3 +55,12 @@ def test_the_search_for_split_keys_has_bounded_memory():
     for key in range(MAX_KEYS + 10):
         keys.check(0, [session(key, 0)])
     assert len(keys._latest) <= MAX_KEYS
+
+
+@pytest.mark.parametrize("key", ["a", None])
+def test_other_windows_in_two_partitions_are_partial(key, caplog):
+    """That is noticed although one partition works through its backlog before the other."""
+    keys = SplitKeys("events", has_sessions=False)
+    for partition in range(3):
+        keys.check(partition, [session(key, start) for start in range(0, 50, 5)])
+    assert ["partial result" in each and "on purpose" in each for each in caplog.messages] == [True]
