@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import functools
 import operator
-from datetime import timedelta
+from datetime import UTC, datetime, timedelta
 from itertools import pairwise
 from typing import Any
 
@@ -63,6 +63,22 @@ def test_other_types_do_not_compare(other: Any) -> None:
     for compare in (operator.lt, operator.le, operator.gt, operator.ge):
         with pytest.raises(TypeError, match="not supported between instances"):
             compare(ts, other)
+
+
+def test_ordering_with_a_datetime_names_the_remedy() -> None:
+    """Equality raises nothing, and a subclass of ``datetime`` can decide itself."""
+    ts, moment = Timestamp.MIN, Timestamp.MIN.to_datetime()
+    assert (ts == moment, ts != moment) == (False, True)
+    for compare in (operator.lt, operator.le, operator.gt, operator.ge):
+        for pair in ((ts, moment), (moment, ts)):
+            with pytest.raises(TypeError, match=r"ts\.to_datetime\(\)"):
+                compare(*pair)
+
+    class Latest(datetime):
+        def __gt__(self, other: object) -> bool:
+            return True
+
+    assert operator.lt(ts, Latest(2026, 1, 1, tzinfo=UTC))
 
 
 def test_comparisons_return_not_implemented() -> None:
