@@ -4,9 +4,11 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import signal
 import subprocess
 import sys
+from base64 import b64decode
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from html.parser import HTMLParser
@@ -85,6 +87,8 @@ def test_a_whole_demonstration(tmp_path: Path) -> None:
     seen = Seen(html)
     assert "script" not in seen.tags
     assert [address.partition(",")[0] for address in seen.addresses] == ["data:image/svg+xml;base64"] * 2
+    chart = b64decode(seen.addresses[0].partition(",")[2]).decode()
+    assert re.search(r'fill: #ffffff"/>\s*</g>\s*<[^<]*jumps to 2051', chart), "the label needs a background"
     assert "No timestamp contradicts causality." in html
     assert "The events of one request, sorted in two ways" in html
     assert f"Sorted by flocktime timestamp, 0 of {outcome['by_wall_clock']['judged']:,} messages" in html

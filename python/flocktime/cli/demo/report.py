@@ -107,9 +107,10 @@ def _draw_skew(figure: Figure, run: Run) -> None:
         at_s = (mark.at - run.began_ns) / 1e9
         axes.axvline(at_s, color="0.6", lw=0.8)
         label_s = max(at_s, label_s + LABEL_WIDTH * (seconds[-1] - seconds[0]))
-        axes.text(
+        label = axes.text(
             label_s, 0.98, f" {mark.text}", transform=axes.get_xaxis_transform(), va="top", size="x-small", rotation=90
         )
+        label.set_bbox({"facecolor": "white", "edgecolor": "none", "pad": 0})  # Lines would cross the text.
     axes.set_yscale("log")
     axes.set_ylim(MIN_US, MAX_US)
     axes.set_yticks(list(TICKS), list(TICKS.values()))
