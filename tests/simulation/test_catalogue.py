@@ -49,7 +49,7 @@ def test_the_simulator_accepts_every_scenario(name: str) -> None:
 @pytest.mark.parametrize(
     "name",
     ["loopback", "runaway-4", "crash-loop-4", "boot-2051-4", "set-2051-4", "two", "three"]
-    + ["hour-ahead", "set-ahead", "jump-ahead"]
+    + ["hour-ahead", "set-ahead", "jump-ahead", "deployments", "slow-deployments"]
     + ["two-2051", "three-2051", "two-and-two", "frozen", "cut-off", "pause", "restart", "overlay-6"],
 )
 def test_small_scenarios_pass(name: str) -> None:

@@ -10,7 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from flocktime.simulation import ScenarioError, read_scenario, running, simulate
+from flocktime.simulation import Outcome, ScenarioError, read_scenario, running, simulate
 from tests.simulation.worlds import small
 from tests.support import ROOT
 
@@ -82,3 +82,16 @@ def test_the_scenario_of_the_documentation() -> None:
     (block,) = re.findall(r"```json\n(.*?)```", guide, re.DOTALL)
     scenario = json.loads(block)
     assert simulate({**scenario, "nodes": 4}, 1).seconds == scenario["seconds"]
+
+
+@pytest.mark.filterwarnings("error")
+@pytest.mark.parametrize("name", ["few contacts", "contacts", '"contacts": 3'])
+def test_a_name_is_not_a_former_field(name: str) -> None:
+    """Only a key causes the warning."""
+    assert simulate({**small(), "name": name}, 1).members
+
+
+def test_an_empty_outcome_raises_the_documented_error() -> None:
+    """The error names the missing fields."""
+    with pytest.raises(TypeError, match="summary"):
+        Outcome.from_dict({})

@@ -207,6 +207,23 @@ def _stepping() -> Iterator[Scenario]:
         seconds=1200,
         faults=[_fault({"list": [at]}, {"sleep": {"for_s": 300 + 60 * at}}, from_s=200) for at in range(3)],
     )
+    # To the flock, this looks like a pause of all machines. Frozen members would count as faulty, and would not be measured.
+    falls_behind = _shift(-30, to_s=600)
+    for name, down_s in (("deployments", 3), ("slow-deployments", 25)):
+        restarts = [
+            _fault({"list": [member]}, "restart", from_s=at_s + 60 * member, to_s=at_s + 60 * member + down_s)
+            for at_s in range(900, 2000, 360)
+            for member in range(3)
+        ]
+        yield stepping(
+            name,
+            f"a flock of 3 falls 30 s behind its OS clocks, and then each member is down for {down_s} s every 6 minutes",
+            _largest_distance_ms(1800, _RIGHT_MS),
+            nodes=3,
+            seconds=_HOUR_S,
+            traffic={"messages_per_s": 1},
+            faults=[falls_behind, *restarts],
+        )
     order = _fault({"first": 1}, "move", from_s=400)
     for name, offset_s, epochs in (("forward", -3 * _HOUR_S, 0), ("back", 3 * _HOUR_S, 1)):
         yield stepping(

@@ -287,6 +287,8 @@ for _name, _description, _kind in (
         Limit(_DETECTED.name, "", undetected),
         seconds=600,
         faults=_last(_kind, 12),
+        # Only a time service lets a flock resist members that stay within the outlier threshold at a steady rate.
+        **({"clocks": {"kept_right": True}} if _name == "creep" else {}),
     )
 _add(
     "faulty members",

@@ -186,7 +186,7 @@ class Outcome:
             "members": MemberOutcome,
             "series": Sample,
         }
-        return cls(**found | {key: read(key, kind, found[key]) for key, kind in kinds.items()})
+        return cls(**found | {key: read(key, kind, found[key]) for key, kind in kinds.items() if key in found})
 
     def as_dict(self) -> dict[str, Any]:
         """Return the outcome as plain data that can be serialised as JSON."""

@@ -104,6 +104,33 @@ fn repeated_headers_are_refused() {
     assert_eq!(cluster.members[2].counters().accepted, other.accepted);
 }
 
+/// Concurrent requests arrive in the reverse order. Each is accepted and answered once, and no header is ever measured twice.
+#[test]
+fn overtaken_headers_are_no_replays() {
+    let mut cluster = services(135);
+    cluster.run(0.1);
+    for _ in 0..3 {
+        call(&mut cluster, 0, 1, "server");
+    }
+    let texts: Vec<_> = (0..300).map(|_| header(&mut cluster, 0, "server")).collect();
+    for text in texts.iter().rev() {
+        accept(&mut cluster, 1, text).unwrap();
+        let response = reply(&mut cluster, 1, text).unwrap();
+        accept(&mut cluster, 0, &response).unwrap();
+    }
+    assert_eq!(cluster.members[1].counters().replayed, 0);
+    assert_eq!(accept(&mut cluster, 1, &texts[299]), Err(HeaderRefusal::Replayed));
+    for _ in 0..1100 {
+        call(&mut cluster, 0, 1, "server");
+    }
+    let before = cluster.members[1].counters();
+    for text in &texts {
+        assert_ne!(accept(&mut cluster, 1, text), Ok(true));
+    }
+    let after = cluster.members[1].counters();
+    assert_eq!((after.accepted, after.samples), (before.accepted, before.samples));
+}
+
 /// A holder of the key that does not see a member's messages cannot speak for it.
 #[test]
 fn the_key_alone_does_not_allow_to_impersonate() {

@@ -11,17 +11,18 @@ use flocktime_flock::packet::{self, MAX_SIZE};
 use lzma_rust2::{XzOptions, XzReader, XzWriter};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/traffic.txt.xz");
+const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/traffic-0.6.0.txt.xz");
 
-fn recording() -> String {
+fn recording(file: &str) -> String {
     let mut text = String::new();
-    XzReader::new(File::open(FILE).unwrap(), false).read_to_string(&mut text).unwrap();
+    XzReader::new(File::open(file).unwrap(), false).read_to_string(&mut text).unwrap();
     text
 }
 
 /// Every call has the results that were recorded, byte for byte.
 #[test]
 fn every_call_has_the_recorded_results() {
-    let text = recording();
+    let text = recording(FILE);
     let (mut player, mut scenario) = (Player::default(), "");
     let mut lines = text.lines().enumerate().peekable();
     while let Some((number, call)) = lines.next() {
@@ -45,6 +46,21 @@ fn every_call_has_the_recorded_results() {
     }
 }
 
+/// The packets of an earlier release lead to the same verdicts, counters and corrections. Only the packets that are sent may differ.
+#[test]
+fn earlier_traffic_is_still_accepted() {
+    let text = recording(EARLIER);
+    let is_compared = |result: &str| !result.starts_with("send ") && !result.starts_with("header ");
+    let mut recorded = text.lines().filter_map(|line| line.strip_prefix(' ')).filter(|result| is_compared(result));
+    let mut player = Player::default();
+    for call in text.lines().filter(|line| !line.starts_with(' ')) {
+        for result in player.play(call).iter().filter(|result| is_compared(result)) {
+            assert_eq!(Some(result.as_str()), recorded.next(), "after {call}");
+        }
+    }
+    assert_eq!(recorded.next(), None);
+}
+
 /// A result with the fields of its packet.
 fn readable(result: Option<&str>) -> String {
     let Some(result) = result else { return "nothing more".to_owned() };
@@ -59,7 +75,7 @@ fn readable(result: Option<&str>) -> String {
 /// The recording holds at least 10,000 packets, and every kind of packet, member state, verdict, counter, refusal and fault.
 #[test]
 fn the_recording_covers_everything() {
-    let text = recording();
+    let text = recording(FILE);
     let mut seen = BTreeSet::new();
     let mut packets = 0;
     for line in text.lines() {
