@@ -18,6 +18,19 @@ msvc() {
   report x86_64-pc-windows-msvc 'compiles without warnings'
 }
 
+# PyO3 uses no import library on Windows, so a function of CPython that only the binding declares compiles, but does not link.
+windows_links() {
+  local target=x86_64-pc-windows-gnu versions version
+  build_standard_library "$target"
+  versions=$(grep '^build = ' pyproject.toml | grep -oE 'cp3[0-9]+t?' | sed 's/cp3/3./')
+  for version in $versions; do
+    say "Windows, Python $version: link"
+    PYO3_CROSS=1 PYO3_CROSS_PYTHON_VERSION=$version CARGO_TARGET_DIR=$work/target/windows-links \
+      cargo build --quiet --locked --package flocktime-binding --target "$target"
+    report "Windows, Python $version" 'links'
+  done
+}
+
 oldest_rust() {
   local version
   version=$(sed -n 's/^rust-version = "\([0-9.]*\)".*/\1/p' Cargo.toml)
