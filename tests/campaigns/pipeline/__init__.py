@@ -1,1 +1,1 @@
-"""``flocktime.stream.redis`` under kills, terminations, pauses and lost replies."""
+"""``flocktime.stream.redis`` under kills, terminations, pauses, lost replies and a restored database."""

@@ -1,4 +1,4 @@
-"""A collector process, which writes its panes to a ``Table``, and records its panes and asides in the journal of its query."""
+"""A collector process, which fills a ``Table``. The journal of its query gets the asides, and the panes of a loop."""
 
 from __future__ import annotations
 
@@ -6,6 +6,7 @@ import asyncio
 import os
 import signal
 import sys
+import threading
 from pathlib import Path
 from unittest.mock import patch
 
@@ -33,7 +34,7 @@ def window_of(pane: fs.Pane) -> list[str]:
     return [pane.key, *(time.isoformat(" ", "microseconds") for time in (pane.start, pane.end))]
 
 
-def collect(name: str, mode: str, port: str, path: str, database: str) -> None:
+def collect(name: str, sink: str, mode: str, port: str, path: str, database: str) -> None:
     """Collect until SIGTERM. Unlike the services' clients, a client from a URL leaves all retries to flocktime."""
 
     def record(pane: fs.Pane) -> None:
@@ -53,10 +54,21 @@ def collect(name: str, mode: str, port: str, path: str, database: str) -> None:
                     await asyncio.to_thread(table.write, pane)
                     record(pane)
 
+    async def follow_in_thread() -> None:
+        stop = threading.Event()
+        asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, stop.set)
+        await asyncio.to_thread(follow, stop)
+
+    def follow(stop: threading.Event | None = None) -> None:
+        with fs.Table(database, "panes") as table:
+            table.follow(results(QUERIES[name], redis.Redis.from_url(url), "events", stop=stop, **options))
+
     url = f"redis://127.0.0.1:{port}?socket_timeout=5&client_name={os.getpid()}"
     options = {"name": name, "retention": 0.5, "aside": set_aside}
     if mode == "asyncio":
-        asyncio.run(collect_async())
+        asyncio.run(follow_in_thread() if sink == "follow" else collect_async())
+    elif sink == "follow":
+        follow()
     else:
         source = results(QUERIES[name], redis.Redis.from_url(url), "events", **options)
         with fs.Table(database, "panes", run=source) as table:

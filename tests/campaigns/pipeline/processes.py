@@ -2,15 +2,19 @@
 
 from __future__ import annotations
 
+import json
 import signal
 import socket
+import sqlite3
 import time
 from collections.abc import Callable
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
+from typing import Any
 from urllib.parse import urlencode
 
 from tests.campaigns.common.processes import TIMEOUT_S, ChildProcess, HarnessError
+from tests.campaigns.pipeline.judging import Window
 from tests.redis_streams.server import Server
 
 
@@ -72,16 +76,17 @@ class Gunicorn:
 
 
 class Collectors:
-    """Two collectors of one query, of which one uses asyncio."""
+    """Two collectors of one query, of which one uses asyncio. ``sink`` is "follow" or "loop"."""
 
-    def __init__(self, name: str, server: Server, redis_port: int) -> None:
-        self.name, self.journal = name, server.folder / name
+    def __init__(self, name: str, sink: str, server: Server, redis_port: int) -> None:
+        self.name, self.sink, self.journal = name, sink, server.folder / name
+        self.rows_undone = 0
         self.database = server.folder / f"{name}.db"
         self._client, self._port = server.client, redis_port
         self.children = {mode: self._start(mode) for mode in ("sync", "asyncio")}
 
     def _start(self, mode: str) -> ChildProcess:
-        arguments = [self.name, mode, str(self._port), str(self.journal), str(self.database)]
+        arguments = [self.name, self.sink, mode, str(self._port), str(self.journal), str(self.database)]
         return ChildProcess(f"the {mode} collector of {self.name!r}", f"{__package__}.collector", arguments)
 
     def check(self) -> None:
@@ -123,6 +128,41 @@ class Collectors:
         self.children[mode].send_signal(signal.SIGSTOP)
         wait_for("the standby to take over", lambda: self.working() != mode)
         self.children[mode].send_signal(signal.SIGCONT)
+
+    def go_back(self, meanwhile: Callable[[], None]) -> None:
+        """Take a backup, cause another fault, and restore the backup while the collectors run."""
+        wait_for("the first rows", self.rows)
+        # The group delays trimming, as a retention that exceeds the age of the backup would.
+        self._client.xgroup_create("events", "backup", id="0")
+        with closing(self._connect()) as database, closing(sqlite3.connect(":memory:")) as backup:
+            database.backup(backup)
+            kept = self.rows().keys()
+            meanwhile()
+            wait_for("rows that the backup lacks", lambda: self.rows().keys() - kept)
+            self.rows_undone += len(self.rows().keys() - kept)
+            backup.backup(database)
+        added = self._client.xinfo_stream("events")["entries-added"]
+        query = f"SELECT 1 FROM flocktime_checkpoints WHERE json_extract(position, '$.source.position') >= {added}"
+        wait_for("a checkpoint in the restored database", lambda: self._select(query))
+        self._client.xgroup_destroy("events", "backup")
+
+    def rows(self) -> dict[Window, list[str]]:
+        """The events in each row of the table."""
+        if not self._select("SELECT 1 FROM sqlite_master WHERE name = 'panes'"):
+            return {}
+        stored = self._select("SELECT key, window_start, window_end, value FROM panes")
+        rows = {(key, start, end): json.loads(value)["ids"] for key, start, end, value in stored}
+        if len(rows) < len(stored):
+            raise HarnessError(f"the table of {self.name!r} contains several rows for one window")
+        return rows
+
+    def _connect(self) -> sqlite3.Connection:
+        return sqlite3.connect(self.database, timeout=TIMEOUT_S)
+
+    def _select(self, query: str) -> list[Any]:
+        self.check()
+        with closing(self._connect()) as database:
+            return database.execute(query).fetchall()
 
     def close(self) -> None:
         for child in self.children.values():
