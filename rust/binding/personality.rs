@@ -1,4 +1,5 @@
 //! The part of the build script that finds the name of Rust's personality function, for `src/thread_exit.rs`.
+//! Without that module, a daemon thread can abort the process at exit, before Python 3.14.
 //!
 //! The name is private to the compiler, and <https://github.com/rust-lang/rust/pull/148413> makes it differ between versions. So
 //! this module compiles a small function, and reads the name from the assembly.
@@ -51,6 +52,10 @@ fn find_symbol(out: &Path) -> Result<String, Box<dyn Error>> {
     }
     let assembly = fs::read_to_string(source.with_extension("s"))?;
     // The pointer to the function has a label such as `DW.ref.rust_eh_personality:`.
-    let symbol = assembly.lines().find_map(|line| line.strip_prefix("DW.ref.")?.strip_suffix(':'));
-    Ok(symbol.ok_or("the compiler emits no `DW.ref` pointer")?.to_owned())
+    for label in assembly.lines().filter_map(|line| line.strip_suffix(':')) {
+        if let Some(symbol) = label.strip_prefix("DW.ref.") {
+            return Ok(symbol.to_owned());
+        }
+    }
+    Err("the compiler emits no `DW.ref` pointer".into())
 }

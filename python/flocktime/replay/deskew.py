@@ -9,7 +9,6 @@ from __future__ import annotations
 
 import json
 import re
-from base64 import b64encode
 from bisect import bisect
 from collections.abc import Callable, Sequence
 from contextlib import suppress
@@ -17,22 +16,22 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias
 
 from flocktime._backend import write_moved
+from flocktime.replay._deskew_report import report_of
+from flocktime.replay._one_trace import OneTrace
 from flocktime.replay._origins import Origin
 from flocktime.replay._reading import read_traces
 from flocktime.replay._sessions import origin_among
-from flocktime.replay._skew.clocks import clocks_of
 from flocktime.replay._skew.decision import decide
 from flocktime.replay._skew.evidence import Evidence
 from flocktime.replay._skew.messages import Messages
-from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment
+from flocktime.replay._skew.offsets import Offsets
 from flocktime.replay._summary import summary_of
-from flocktime.replay._viewers import VIEWERS, for_viewer
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats._moving import move
 from flocktime.replay.formats._otlp_lines import Lines
 from flocktime.replay.formats.json_documents import added_by_escapes, documents, valid_escapes
-from flocktime.replay.formats.json_spans import WITHOUT_SPANS, Place, places
-from flocktime.replay.formats.span_fields import Fields, SpanReader, is_span, restore_ends
+from flocktime.replay.formats.json_spans import Place, places
+from flocktime.replay.formats.span_fields import Fields, SpanReader, restore_ends
 from flocktime.replay.formats.text import FilePath, OnRead, contents, encoding, files_of
 from flocktime.replay.recording import Limits, LogError
 from flocktime.replay.spans import Span, _named_processes, record
@@ -42,8 +41,6 @@ __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
 #: A function that receives a corrected file in chunks of bytes.
 Output: TypeAlias = Callable[[bytes], object]
 
-#: A document on a line, with another one on the next.
-_LINES: Final = re.compile(r"[^\n]*[}\]]\s*\n\s*[{\[]")
 _INDENTED: Final = re.compile(r"[\[{](\r?\n)([ \t]+)")
 
 
@@ -82,32 +79,7 @@ class Correction:
 
     def report(self) -> list[str]:
         """Return the lines of the report that ``flocktime deskew`` prints."""
-        found = self._moved_in_words() if self.offsets.moves else [f"{self._why_nothing_moved()}: nothing was changed"]
-        (before, after), calls = self.out_of_order, self.offsets.calls
-        if before:
-            found.append(f"calls out of order: {before:,} of {calls:,} before, {after:,} after")
-        return [*found, *self.offsets.notes, *self.notes]
-
-    def _moved_in_words(self) -> list[str]:
-        amounts: dict[str, list[str]] = {}
-        for process, segments in sorted(self.offsets.moves.items()):
-            amounts.setdefault(" then ".join(map(_in_words, segments[:4])), []).append(process)
-        found = []
-        for how, processes in amounts.items():
-            names = _with_nodes(processes, self.evidence)
-            found.append(f"{', '.join(names)} {'was' if len(names) == 1 else 'were'} {how}")
-        total = sum(process.spans for process in self.evidence.processes.values())
-        return [*found, f"{'up to ' * self.offsets.was_set}{self.moved:,} of {total:,} spans moved"]
-
-    def _why_nothing_moved(self) -> str:
-        if not self.evidence.edges:
-            return "nothing was compared, because no call or message connects two processes"
-        if self.offsets.doubtful:
-            return "the clocks seem to differ, but it is not evident which is wrong"
-        clock_of = clocks_of(self.evidence)
-        if all(clock_of[cause] == clock_of[effect] for cause, effect in self.evidence.edges):
-            return "nothing was compared, because all calls stay on one machine"
-        return "all clocks agree, as far as the calls show"
+        return [*report_of(self.offsets, self.evidence, self.moved), *self.notes]
 
     def by_us(self, process: str, trace: str, start_us: int) -> int:
         """Return the microseconds to add to the times of a span, or 0 if the span needs no correction.
@@ -174,29 +146,6 @@ class Correction:
         return changed
 
 
-def _with_nodes(processes: Sequence[str], evidence: Evidence) -> list[str]:
-    """The names of processes. Those on a node of Kubernetes stand behind its name."""
-    by_node: dict[str, list[str]] = {}
-    for process in processes:
-        by_node.setdefault(evidence.processes[process].node, []).append(process)
-    names = by_node.pop("", [])
-    for node, pods in by_node.items():
-        more = f" and {len(pods) - 3} more" if len(pods) > 3 else ""
-        names.append(f"{node} ({', '.join(sorted(pods)[:3])}{more})")
-    return names
-
-
-def _in_words(segment: Segment) -> str:
-    """How wrong a clock was: the opposite of its correction."""
-    amount = (
-        f"{abs(segment.by_ns) / 1e6:,.3f} ms {'behind' if segment.by_ns > 0 else 'ahead'}" if segment.by_ns else "right"
-    )
-    if segment.slope:
-        return f"{amount} at first, {'losing' if segment.slope > 0 else 'gaining'} {abs(segment.slope) * 1e6:.1f} ppm"
-    low, high = sorted((abs(segment.at_least_ns), abs(segment.at_most_ns)))
-    return f"{amount} ({low / 1e6:,.3f} to {high / 1e6:,.3f})" if segment.by_ns and high < FOREVER else amount
-
-
 def _dumped(value: Any, source: str) -> str:
     """A JSON document in the style of its source."""
     indent = _INDENTED.match(source)
@@ -208,79 +157,6 @@ def _dumped(value: Any, source: str) -> str:
         ensure_ascii=source.isascii(),
     )
     return text.replace("\n", indent[1]) if indent else text
-
-
-class OneTrace:
-    """Extracts a single trace from corrected files. Pass its ``write`` method to ``Correction.write``, then call ``document``."""
-
-    def __init__(self, trace: str) -> None:
-        """Select the trace whose id is ``trace``, in hexadecimal digits."""
-        self._id = f"{int(trace, 16):016x}"
-        in_base64 = b64encode(bytes.fromhex(self._id.rjust(32, "0"))).decode()[:21].lower()
-        self._written = self._id[-16:].lstrip("0"), in_base64, in_base64.replace("+", "-").replace("/", "_")
-        self._found: dict[str, list[Any]] = {}
-
-    def write(self, data: bytes) -> None:
-        """Collect the spans of the trace from ``data``, which must consist of complete JSON documents."""
-        text = valid_escapes(data.decode(*encoding(data)))
-        parts = text.split("\n") if _LINES.match(text) else [text]  # a string may contain other line separators
-        for part in parts:
-            if any(written in part.lower() for written in self._written):
-                for document in documents(iter((part,)), lambda _: None):
-                    if not isinstance(document.value, LogError):
-                        self._add(json.loads(part[document.start : document.end], strict=False))
-
-    def document(self, viewer: str | None = None) -> bytes:
-        """Return the collected spans as one JSON document.
-
-        Args:
-            viewer: ``"grafana"``, ``"jaeger"`` or ``"zipkin"``, to produce the JSON structure that this viewer imports.
-
-        Raises:
-            LogError: The trace was not found, or the viewer cannot import its format.
-            ValueError: The viewer is unknown.
-        """
-        if viewer not in (None, *VIEWERS):
-            raise ValueError(f"viewer must be one of {', '.join(VIEWERS)}, got {viewer!r}")
-        if not self._found:
-            raise LogError(f"no span has the trace id {self._id}")
-        found = self._found.copy()
-        spans = found.pop("", [])
-        if viewer is not None and "batches" in found:
-            found["resourceSpans"] = found.get("resourceSpans", []) + found.pop("batches")
-        document = [*spans, found] if spans and found else spans or found
-        return json.dumps(document if viewer is None else for_viewer(document, viewer)).encode() + b"\n"
-
-    def _add(self, value: Any, name: str = "") -> None:
-        """Join lists by their names. An object that names processes stays whole, in the list where viewers expect it."""
-        if isinstance(value, dict) and not (is_span(value) or "resource" in value or "processes" in value):
-            for inner, each in value.items():
-                if inner not in WITHOUT_SPANS:
-                    self._add(each, inner)
-        elif part := self._only(value):
-            if isinstance(part, dict):
-                name = "" if is_span(part) else "data" if "processes" in part else "resourceSpans"
-                part = [part]
-            for each in part:  # the API of Zipkin returns a list for each trace
-                self._found.setdefault(name, []).extend(each if isinstance(each, list) else [each])
-
-    def _only(self, value: Any) -> Any:
-        """What is left of a value without the spans of other traces; ``None`` if it has no span of this one."""
-        if isinstance(value, list):
-            return [part for each in value if (part := self._only(each)) is not None] or None
-        if not isinstance(value, dict):
-            return None
-        if is_span(value):
-            with suppress(LogError):  # it has no valid ids
-                return value if SpanReader().span(value, 1, {}).trace[-16:] == self._id[-16:] else None
-            return None
-        parts = {
-            name: self._only(each)
-            for name, each in value.items()
-            if name not in WITHOUT_SPANS and isinstance(each, list | dict)
-        }
-        found = {name: each for name, each in parts.items() if each is not None}
-        return {name: each for name, each in value.items() if name not in parts} | found if found else None
 
 
 class _Writer(Lines):

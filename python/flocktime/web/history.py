@@ -93,7 +93,7 @@ class History:
 
 
 def _run(history: ref[History]) -> None:
-    """The reference lets go of a flock that was forgotten instead of closed."""
+    """Take samples in a thread. The reference is weak, so that a flock which is never closed can still be garbage-collected."""
     while (found := history()) is not None and found._sample():
         del found
         time.sleep(_EVERY_S)

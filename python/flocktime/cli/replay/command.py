@@ -109,9 +109,13 @@ def _check_files(options: argparse.Namespace) -> None:
 def _outcomes(options: argparse.Namespace, on_read: Callable[[int], object]) -> list[Outcome]:
     from flocktime.replay import replay  # late, so that tests can give it faulty clocks
 
+    def no_summaries() -> list[Outcome]:
+        """Without the fast path, ``read_logs`` reads all files below."""
+        return []
+
     summaries: list[Outcome] = []
     if options.pattern is None and options.output is None:
-        summaries = read_traces(options.files, limits(options), lambda: _summaries(options, on_read), list)
+        summaries = read_traces(options.files, limits(options), lambda: _summaries(options, on_read), no_summaries)
     summarised = {file for files, _ in summaries for file in files}
     rest = [path for path in options.files if name_of(files_of([path])[0]) not in summarised]
     recordings = read_logs(rest, pattern=options.pattern, limits=limits(options), on_read=on_read)

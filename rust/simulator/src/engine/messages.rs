@@ -149,12 +149,12 @@ impl Engine<'_> {
         if refused && receiver.condition == Condition::Honest && process.is_synchronised() {
             let totals = &mut self.observer.totals;
             let sender_joined = sender.process.as_deref().is_some_and(|process| process.joined_ns.is_some());
-            *match sender.condition {
-                Condition::Honest if sender_joined => &mut totals.refused_honest,
-                Condition::Honest => &mut totals.refused_joining,
-                Condition::Troubled => &mut totals.refused_troubled,
-                Condition::Faulty => &mut totals.refused_faulty,
-            } += 1;
+            match sender.condition {
+                Condition::Honest if sender_joined => totals.refused_honest += 1,
+                Condition::Honest => totals.refused_joining += 1,
+                Condition::Troubled => totals.refused_troubled += 1,
+                Condition::Faulty => totals.refused_faulty += 1,
+            }
         }
     }
 }

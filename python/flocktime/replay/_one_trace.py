@@ -1,0 +1,94 @@
+"""``OneTrace``: extracts one trace from corrected files, for a trace viewer."""
+
+from __future__ import annotations
+
+import json
+import re
+from base64 import b64encode
+from contextlib import suppress
+from typing import Any, Final
+
+from flocktime.replay._viewers import VIEWERS, for_viewer
+from flocktime.replay.formats.json_documents import documents, valid_escapes
+from flocktime.replay.formats.json_spans import WITHOUT_SPANS
+from flocktime.replay.formats.span_fields import SpanReader, is_span
+from flocktime.replay.formats.text import encoding
+from flocktime.replay.recording import LogError
+
+#: A document on a line, with another one on the next.
+_LINES: Final = re.compile(r"[^\n]*[}\]]\s*\n\s*[{\[]")
+
+
+class OneTrace:
+    """Extracts a single trace from corrected files. Pass its ``write`` method to ``Correction.write``, then call ``document``."""
+
+    __module__ = "flocktime.replay.deskew"
+
+    def __init__(self, trace: str) -> None:
+        """Select the trace whose id is ``trace``, in hexadecimal digits."""
+        self._id = f"{int(trace, 16):016x}"
+        in_base64 = b64encode(bytes.fromhex(self._id.rjust(32, "0"))).decode()[:21].lower()
+        self._written = self._id[-16:].lstrip("0"), in_base64, in_base64.replace("+", "-").replace("/", "_")
+        self._found: dict[str, list[Any]] = {}
+
+    def write(self, data: bytes) -> None:
+        """Collect the spans of the trace from ``data``, which must consist of complete JSON documents."""
+        text = valid_escapes(data.decode(*encoding(data)))
+        parts = text.split("\n") if _LINES.match(text) else [text]  # a string may contain other line separators
+        for part in parts:
+            if any(written in part.lower() for written in self._written):
+                for document in documents(iter((part,)), lambda _: None):
+                    if not isinstance(document.value, LogError):
+                        self._add(json.loads(part[document.start : document.end], strict=False))
+
+    def document(self, viewer: str | None = None) -> bytes:
+        """Return the collected spans as one JSON document.
+
+        Args:
+            viewer: ``"grafana"``, ``"jaeger"`` or ``"zipkin"``, to produce the JSON structure that this viewer imports.
+
+        Raises:
+            LogError: The trace was not found, or the viewer cannot import its format.
+            ValueError: The viewer is unknown.
+        """
+        if viewer not in (None, *VIEWERS):
+            raise ValueError(f"viewer must be one of {', '.join(VIEWERS)}, got {viewer!r}")
+        if not self._found:
+            raise LogError(f"no span has the trace id {self._id}")
+        found = self._found.copy()
+        spans = found.pop("", [])
+        if viewer is not None and "batches" in found:
+            found["resourceSpans"] = found.get("resourceSpans", []) + found.pop("batches")
+        document = [*spans, found] if spans and found else spans or found
+        return json.dumps(document if viewer is None else for_viewer(document, viewer)).encode() + b"\n"
+
+    def _add(self, value: Any, name: str = "") -> None:
+        """Join lists by their names. An object that names processes stays whole, in the list where viewers expect it."""
+        if isinstance(value, dict) and not (is_span(value) or "resource" in value or "processes" in value):
+            for inner, each in value.items():
+                if inner not in WITHOUT_SPANS:
+                    self._add(each, inner)
+        elif part := self._only(value):
+            if isinstance(part, dict):
+                name = "" if is_span(part) else "data" if "processes" in part else "resourceSpans"
+                part = [part]
+            for each in part:  # the API of Zipkin returns a list for each trace
+                self._found.setdefault(name, []).extend(each if isinstance(each, list) else [each])
+
+    def _only(self, value: Any) -> Any:
+        """What is left of a value without the spans of other traces; ``None`` if it has no span of this one."""
+        if isinstance(value, list):
+            return [part for each in value if (part := self._only(each)) is not None] or None
+        if not isinstance(value, dict):
+            return None
+        if is_span(value):
+            with suppress(LogError):  # it has no valid ids
+                return value if SpanReader().span(value, 1, {}).trace[-16:] == self._id[-16:] else None
+            return None
+        parts = {
+            name: self._only(each)
+            for name, each in value.items()
+            if name not in WITHOUT_SPANS and isinstance(each, list | dict)
+        }
+        found = {name: each for name, each in parts.items() if each is not None}
+        return {name: each for name, each in value.items() if name not in parts} | found if found else None
