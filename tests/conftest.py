@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import faulthandler
 import gc
 import os
 import signal
@@ -57,6 +58,14 @@ def pytest_configure(config: pytest.Config) -> None:
     if not plugins.hasplugin("flocktime") and not plugins.hasplugin(PLUGIN):
         plugins.import_plugin(PLUGIN)
     plugins.import_plugin("tests.missing_packages")
+    if hasattr(config.option, "maxworkerrestart"):  # A new worker of xdist would run a test that hangs again.
+        config.option.maxworkerrestart = "0"
+
+
+def pytest_runtest_setup(item: pytest.Item) -> None:
+    """The long versions of the tests have no time limit."""
+    if item.config.getoption("--campaign"):
+        faulthandler.cancel_dump_traceback_later()
 
 
 @pytest.hookimpl(wrapper=True)

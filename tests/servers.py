@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import socket
 import threading
+from collections.abc import Iterator
 from contextlib import contextmanager
 from typing import TYPE_CHECKING, Any
 
@@ -59,3 +60,7 @@ def served(app: Any, port: int = 0, send_buffer: int | None = None) -> Iterator[
             server.should_exit = True
             thread.join(PATIENCE_S)
         assert not thread.is_alive(), "the server did not stop"
+
+
+#: Servers close idle connections after 2 to 5 s. On a busy machine, a client may send its next request at that very moment.
+KEEP_ALIVE = {"uvicorn": "--timeout-keep-alive=600", "gunicorn": "--keep-alive=600"}

@@ -5,10 +5,11 @@ from __future__ import annotations
 import os
 import select
 import subprocess
-import sys
 import time
 import uuid
 from pathlib import Path
+
+from tests.interpreters import Python
 
 MARK = "FLOCKTIME_TEST_MARK"
 PATIENCE_S = 60.0
@@ -58,8 +59,11 @@ def wait_until_gone(mark: str) -> None:
 
 def start_demo(mark: str, *arguments: str, temporary: Path) -> subprocess.Popen[str]:
     """The command as a process, with its own folder for temporary files."""
-    return subprocess.Popen(
-        [sys.executable, "-m", "flocktime", "demo", *arguments],
+    return Python(
+        "-m",
+        "flocktime",
+        "demo",
+        *arguments,
         stdout=subprocess.PIPE,
         stderr=subprocess.PIPE,
         text=True,

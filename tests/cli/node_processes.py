@@ -5,13 +5,12 @@ from __future__ import annotations
 import json
 import queue
 import subprocess
-import sys
 import threading
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any
 
-from tests.support import environment
+from tests.interpreters import Python, environment
 
 PATIENCE_S = 60.0
 ROUND = "0.05"
@@ -21,9 +20,9 @@ class NodeProcess:
     """A node that prints JSON lines, which a thread reads, so that the node never waits."""
 
     def __init__(self, *arguments: str, env: dict[str, str] | None = None) -> None:
-        command = [sys.executable, "-P", "-m", "flocktime", "node", "--json", "--round", ROUND, *arguments]
+        command = ["-P", "-m", "flocktime", "node", "--json", "--round", ROUND, *arguments]
         environ = environment(**(env or {}))
-        self.process = subprocess.Popen(command, env=environ, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
+        self.process = Python(*command, env=environ, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.seen: list[dict[str, Any]] = []
         self._lines: queue.SimpleQueue[str] = queue.SimpleQueue()
         self._reader = threading.Thread(target=self._read, daemon=True)

@@ -24,7 +24,8 @@ from flocktime.cli.demo import processes
 from flocktime.cli.demo.command import EXPLANATION
 from flocktime.cli.demo.plan import NAMES, WORKERS, make_plan
 from flocktime.cli.main import main
-from tests.support import hangups, needs_compiled_backend
+from tests.backends import needs_compiled_backend
+from tests.interpreters import hangups, run_python
 
 from .demo_processes import marked, new_mark, read_until, shared_memory, start_demo, wait_until_gone
 
@@ -64,10 +65,7 @@ def test_a_whole_demonstration(tmp_path: Path) -> None:
     no other file. The help explains each field of the JSON."""
     report = tmp_path / "report.html"
     arguments = ["demo", "--json", "--seconds", "1", "--seed", "11", "--report", str(report)]
-    ran = subprocess.run(
-        [sys.executable, "-m", "flocktime", *arguments], capture_output=True, text=True, timeout=300, check=False
-    )
-    assert ran.returncode == 0, ran.stdout + ran.stderr
+    ran = run_python("-m", "flocktime", *arguments)
     assert str(report.resolve()) in ran.stderr
     outcome: dict[str, Any] = json.loads(ran.stdout)
     assert (outcome["contradictions"], outcome["failures"]) == (0, [])

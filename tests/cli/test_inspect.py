@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import argparse
 import json
-import subprocess
-import sys
 from typing import Any
 
 import pytest
@@ -15,6 +13,7 @@ from hypothesis import strategies as st
 from flocktime import Timestamp
 from flocktime.cli.inspect import command as inspect
 from flocktime.cli.main import _parser
+from tests.interpreters import run_python
 
 STAMP = Timestamp(1_795_399_074_123_456, 7, node=0x2A, epoch=3)
 NOW_US = STAMP.physical_us + 90_000_000
@@ -224,12 +223,5 @@ def test_it_needs_no_extra() -> None:
         "import sys; sys.modules.update(dict.fromkeys(['rich', 'uvicorn', 'httpx', 'matplotlib', 'jinja2']));"
         "from flocktime.cli.main import main; sys.exit(main(sys.argv[1:]))"
     )
-    done = subprocess.run(
-        [sys.executable, "-c", code, "inspect", "--json", str(STAMP)],
-        capture_output=True,
-        text=True,
-        check=False,
-        timeout=60,
-    )
-    assert done.returncode == 0, done.stderr
+    done = run_python("-c", code, "inspect", "--json", str(STAMP))
     assert json.loads(done.stdout)["epoch"] == 3

@@ -7,7 +7,7 @@ from flocktime.cli.main import main
 from flocktime.cli.node.files import keys_from_environment, read_keys
 from flocktime.flock import new_key
 from flocktime.integrations._instrument.variables import read_membership
-from tests.support import needs_compiled_backend
+from tests.backends import needs_compiled_backend
 
 pytestmark = needs_compiled_backend
 

@@ -6,7 +6,6 @@ import json
 import signal
 import socket
 import subprocess
-import sys
 import time
 from pathlib import Path
 
@@ -18,9 +17,11 @@ from flocktime.cli.node.loop import Node
 from flocktime.cli.node.output import Output
 from flocktime.cli.status import ask
 from flocktime.flock import Flock, new_key
+from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import PATIENCE_S, ROUND, node
-from tests.support import environment, hangups, needs_compiled_backend
-from tests.unit.flocks import flocks, introduce, together, until
+from tests.interpreters import Python, environment, hangups, run_python
+from tests.unit.flocks import flocks, introduce, together
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
@@ -30,10 +31,7 @@ STOPPING = [signal.SIGINT, signal.SIGTERM, *([signal.SIGHUP] if hasattr(signal, 
 
 def run_node(*arguments: str, env: dict[str, str] | None = None) -> tuple[int, str, str]:
     """Run a node that ends by itself. Returns its exit code and output."""
-    command = [sys.executable, "-P", "-m", "flocktime", "node", *arguments]
-    done = subprocess.run(
-        command, env=environment(**(env or {})), capture_output=True, timeout=60, text=True, check=False
-    )
+    done = run_python("-P", "-m", "flocktime", "node", *arguments, check=False, env=environment(**(env or {})))
     return done.returncode, done.stdout, done.stderr
 
 
@@ -95,8 +93,7 @@ def test_nohup() -> None:
 
 def test_a_second_signal_kills() -> None:
     """A node that hangs while it stops, for example because its output is not read, is killed by a second signal."""
-    command = [sys.executable, "-P", "-c", STUCK]
-    with subprocess.Popen(command, env=environment(), stdout=subprocess.PIPE, text=True) as process:
+    with Python("-P", "-c", STUCK, stdout=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         assert process.stdout.readline() == "listening\n"
         process.send_signal(signal.SIGTERM)
@@ -125,10 +122,8 @@ main(["node", "--json", "--listen", "127.0.0.1:0"])
 
 def test_text_output() -> None:
     """Without a terminal there is a line with the time for each change."""
-    command = [sys.executable, "-P", "-m", "flocktime", "node", "--listen", "127.0.0.1:0", "--name", "plain"]
-    with subprocess.Popen(
-        command, env=environment(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
-    ) as process:
+    command = ["-P", "-m", "flocktime", "node", "--listen", "127.0.0.1:0", "--name", "plain"]
+    with Python(*command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True) as process:
         assert process.stdout is not None
         assert process.stderr is not None
         first = process.stdout.readline()

@@ -21,8 +21,9 @@ import pytest
 from flocktime.cli.node import command
 from flocktime.cli.node.output import JsonOutput, LogStream, TableOutput, TextOutput
 from flocktime.flock import Flock
+from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import PATIENCE_S
-from tests.support import environment, needs_compiled_backend
+from tests.interpreters import Python
 
 
 class Disk(io.RawIOBase):
@@ -146,10 +147,10 @@ def test_a_full_disk_does_not_end_a_node(form: list[str]) -> None:
         "Node._check = lambda node: (print('checked', file=sys.stderr, flush=True), check(node))[1]\n"
         "sys.exit(main(sys.argv[1:]))\n"
     )
-    command = [sys.executable, "-P", "-c", program, "node", "--listen", "127.0.0.1:0", *form]
+    command = ["-P", "-c", program, "node", "--listen", "127.0.0.1:0", *form]
     with (
         Path("/dev/full").open("wb") as full,
-        subprocess.Popen(command, env=environment(), stdout=full, stderr=subprocess.PIPE, text=True) as process,
+        Python(*command, stdout=full, stderr=subprocess.PIPE, text=True) as process,
     ):
         assert process.stderr is not None
         while "checked" not in process.stderr.readline():

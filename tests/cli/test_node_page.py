@@ -7,7 +7,6 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -19,9 +18,11 @@ from typing import Any
 import pytest
 
 from flocktime import Clock, NotReady
+from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import PATIENCE_S, node
-from tests.support import environment, needs_compiled_backend
-from tests.unit.flocks import flocks, until
+from tests.interpreters import Python, run_python
+from tests.unit.flocks import flocks
+from tests.waiting import until
 
 pytestmark = [
     pytest.mark.processes,
@@ -67,10 +68,7 @@ class Follower:
     """A process with a clock on the page."""
 
     def __init__(self, page: Path) -> None:
-        command = [sys.executable, "-P", "-c", FOLLOWER, str(page)]
-        self.process = subprocess.Popen(
-            command, env=environment(), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
-        )
+        self.process = Python("-P", "-c", FOLLOWER, str(page), stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
 
     def read(self) -> Reading:
         assert self.process.stdin is not None
@@ -184,7 +182,7 @@ def test_a_second_node_is_refused(tmp_path: Path) -> None:
             (other, "it is not a host page of flocktime"),
             (page, f"process {first.process.pid}"),
         ):
-            command = [sys.executable, "-P", "-m", "flocktime", "node", "--listen", "127.0.0.1:0", "--page", str(path)]
-            done = subprocess.run(command, env=environment(), capture_output=True, timeout=60, text=True, check=False)
+            command = ["-P", "-m", "flocktime", "node", "--listen", "127.0.0.1:0", "--page", str(path)]
+            done = run_python(*command, check=False)
             assert (done.returncode, done.stdout) == (2, "")
             assert words in done.stderr

@@ -15,9 +15,10 @@ import pytest
 from flocktime.cli import main as command
 from flocktime.cli._shared.console import MissingExtra
 from tests.addresses import refusing_server
-from tests.support import environment, needs_compiled_backend
+from tests.backends import needs_compiled_backend
+from tests.interpreters import Python, environment, run_python
 
-FLOCKTIME = [sys.executable, "-P", "-m", "flocktime"]
+FLOCKTIME = ["-P", "-m", "flocktime"]
 
 
 @pytest.mark.parametrize("command", ["inspect 0x10", "--help", "status --help", "replay --sample", "sim --list"])
@@ -25,7 +26,7 @@ def test_a_closed_pipe(command: str) -> None:
     """A command whose reader has gone ends like one that SIGPIPE has killed, without a message."""
     if command.startswith(("replay", "sim")):
         pytest.importorskip("rich")
-    process = subprocess.Popen([*FLOCKTIME, *command.split()], stdout=subprocess.PIPE, stderr=subprocess.PIPE, env={})
+    process = Python(*FLOCKTIME, *command.split(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, env={})
     assert process.stdout is not None
     process.stdout.close()
     _, stderr = process.communicate(timeout=60)
@@ -36,9 +37,7 @@ def test_a_closed_pipe(command: str) -> None:
 def test_a_full_disk() -> None:
     """The command reports it in one line and exits with 3, also if the output was buffered until the end."""
     with Path("/dev/full").open("wb") as full:
-        done = subprocess.run(
-            [*FLOCKTIME, "inspect", "0x10"], stdout=full, stderr=subprocess.PIPE, env={}, timeout=60, check=False
-        )
+        done = run_python(*FLOCKTIME, "inspect", "0x10", stdout=full, env={}, check=False, text=False)
     assert done.returncode == 3
     assert done.stderr.decode().splitlines() == ["flocktime inspect: [Errno 28] No space left on device"]
 
@@ -55,7 +54,7 @@ def test_a_demo_in_a_hostile_place(tmp_path: Path) -> None:
     for name in ("uuid", "secrets", "h11", "random"):
         (tmp_path / f"{name}.py").write_text("raise RuntimeError('the wrong module')")
     command = [*FLOCKTIME, "demo", "--seconds", "0.5", "--json", "--report", "/dev/full"]
-    done = subprocess.run(command, cwd=tmp_path, capture_output=True, timeout=120, check=False)
+    done = run_python(*command, cwd=tmp_path, text=False, check=False)
     assert b"the wrong module" not in done.stderr
     assert done.returncode == 2, done.stderr.decode()
     assert "--report /dev/full: No space left on device" in done.stderr.decode()
@@ -66,7 +65,7 @@ def test_characters_that_the_encoding_lacks() -> None:
     """They are escaped instead of ending the command."""
     pytest.importorskip("rich")
     env = environment(PYTHONIOENCODING="ascii")
-    done = subprocess.run([*FLOCKTIME, "sim", "--list"], capture_output=True, env=env, timeout=60, check=False)
+    done = run_python(*FLOCKTIME, "sim", "--list", env=env, text=False, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
     assert b"\\u" in done.stdout
 
@@ -96,8 +95,7 @@ def test_closed_streams(arguments: list[str], code: int) -> None:
     """A command that was started with ``>&-`` works and keeps its exit code; nothing is printed to the other stream."""
     closing = "import os, sys; os.close(int(sys.argv[1])); os.execv(sys.executable, [sys.executable, *sys.argv[2:]])"
     for stream in ("1", "2"):
-        started = [sys.executable, "-P", "-c", closing, stream, *FLOCKTIME[1:], *arguments]
-        done = subprocess.run(started, capture_output=True, env=environment(), timeout=60, check=False)
+        done = run_python("-P", "-c", closing, stream, *FLOCKTIME, *arguments, check=False, text=False)
         assert done.returncode == code, done.stderr.decode()
         assert b"Traceback" not in done.stderr
         if stream == "2" and code:

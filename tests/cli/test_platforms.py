@@ -20,10 +20,10 @@ from flocktime.cli.bench import timer
 from flocktime.cli.main import main
 from flocktime.cli.node.files import read_keys, read_peers
 from flocktime.flock import new_key
+from tests.interpreters import Python, environment, run_python
 from tests.replay.scenes import Process, Scene
-from tests.support import environment
 
-COMMAND = [sys.executable, "-P", "-m", "flocktime"]
+COMMAND = ["-P", "-m", "flocktime"]
 pytestmark = pytest.mark.processes
 
 
@@ -56,10 +56,7 @@ def test_traces_from_a_pipe(tmp_path: Path) -> None:
     """They give the same output as a file, although Windows cannot open a temporary file twice."""
     path = traces().written(tmp_path)
     from_file, from_pipe = (
-        subprocess.run(
-            [*COMMAND, "deskew", name], input=path.read_bytes(), capture_output=True, env=environment(), check=True
-        )
-        for name in (str(path), "-")
+        run_python(*COMMAND, "deskew", name, input=path.read_bytes(), text=False) for name in (str(path), "-")
     )
     assert from_pipe.stdout == from_file.stdout != path.read_bytes()
 
@@ -67,7 +64,7 @@ def test_traces_from_a_pipe(tmp_path: Path) -> None:
 def test_a_reader_that_has_gone_ends_a_command_quietly(tmp_path: Path) -> None:
     """The output is larger than the buffer of a pipe."""
     command = [*COMMAND, "deskew", str(traces(500).written(tmp_path))]
-    with subprocess.Popen(command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, env=environment()) as process:
+    with Python(*command, stdout=subprocess.PIPE, stderr=subprocess.PIPE) as process:
         process.stdout.close()
         assert (process.stderr.read(), process.wait()) == (b"", 141)
 
@@ -107,7 +104,7 @@ def test_ctrl_c_stops_a_node() -> None:
         "sys.exit(main(['node', '--listen', '127.0.0.1:0']))"
     )
     pipes = {"stdin": subprocess.PIPE, "stdout": subprocess.PIPE}
-    with subprocess.Popen([sys.executable, "-P", "-c", program], **pipes, text=True, env=environment()) as node:
+    with Python("-P", "-c", program, **pipes, text=True) as node:
         assert node.stdout.readline()
         output, _ = node.communicate("now\n", timeout=60)
     assert (node.returncode, f"stopped by {signal.SIGINT.name}" in output) == (0, True)
@@ -116,7 +113,7 @@ def test_ctrl_c_stops_a_node() -> None:
 def test_signs_that_an_encoding_lacks_are_replaced() -> None:
     """Pipes of Windows have an old code page. Other characters appear as escape sequences."""
     program = r"from flocktime.cli.main import _prepare_output; _prepare_output(); print('\u2717 \u22121 h \u6642')"
-    printed = subprocess.check_output([sys.executable, "-P", "-c", program], env=environment(PYTHONIOENCODING="cp1252"))
+    printed = run_python("-P", "-c", program, text=False, env=environment(PYTHONIOENCODING="cp1252")).stdout
     assert printed.strip() == rb"x -1 h \u6642"
 
 

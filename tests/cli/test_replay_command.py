@@ -5,8 +5,6 @@ from __future__ import annotations
 import json
 import os
 import socket
-import subprocess
-import sys
 import tracemalloc
 from functools import partial
 from typing import TYPE_CHECKING, Any
@@ -18,8 +16,8 @@ from flocktime.cli.main import main
 from flocktime.cli.replay import command
 from flocktime.replay import replay
 from flocktime.replay._reading import LONG
-from tests.replay.test_trace_formats import START, TRACE, otlp
-from tests.support import environment
+from tests.interpreters import environment, run_python
+from tests.replay.otlp import START, TRACE, otlp
 
 if TYPE_CHECKING:
     from pathlib import Path
@@ -61,8 +59,8 @@ def bad(tmp_path: Path) -> Path:
 def test_standard_input(name: str, kind: str) -> None:
     """``-`` reads it, whatever it is: some programs start others with a socket instead of a pipe."""
     content = command.SAMPLE.read_bytes()
-    line = [sys.executable, "-P", "-m", "flocktime", *name.split()]
-    expected = subprocess.run([*line, str(command.SAMPLE)], capture_output=True, env=environment(), check=False)
+    line = ["-P", "-m", "flocktime", *name.split()]
+    expected = run_python(*line, str(command.SAMPLE), text=False, check=False)
     given: dict[str, Any] = {"input": content}
     if kind == "socket":
         ours, theirs = socket.socketpair()
@@ -72,7 +70,7 @@ def test_standard_input(name: str, kind: str) -> None:
         given = {"stdin": theirs}
     elif kind == "file":
         given = {"stdin": command.SAMPLE.open("rb")}
-    done = subprocess.run([*line, "-"], capture_output=True, env=environment(), check=False, **given)
+    done = run_python(*line, "-", text=False, check=False, **given)
     assert done.returncode == expected.returncode == 0, done.stderr.decode()
     assert done.stdout == expected.stdout.replace(json.dumps(str(command.SAMPLE)).encode(), b'"/dev/stdin"')
 
@@ -322,9 +320,7 @@ def test_a_narrow_terminal() -> None:
     script = "import sys; from flocktime.cli.main import main; sys.exit(main(['replay', '--sample']))"
     reader, writer = os.openpty()
     with os.fdopen(reader, "rb") as terminal:
-        done = subprocess.run(
-            [sys.executable, "-P", "-c", script], stdout=writer, env=environment(COLUMNS="60"), timeout=60, check=False
-        )
+        done = run_python("-P", "-c", script, check=False, text=False, stdout=writer, env=environment(COLUMNS="60"))
         os.close(writer)
         lines = terminal.read1(10_000).decode().splitlines()
     assert done.returncode == 0

@@ -11,8 +11,8 @@ import pytest
 from flocktime.cli.main import _parser, main
 from flocktime.cli.sim import command
 from flocktime.simulation import CATALOGUE
+from tests.backends import needs_compiled_backend
 from tests.simulation.worlds import AVERAGING, small
-from tests.support import needs_compiled_backend
 
 pytest.importorskip("rich")
 

@@ -16,7 +16,6 @@ import threading
 from collections.abc import Iterator
 from contextlib import contextmanager, suppress
 from dataclasses import fields, replace
-from http.server import BaseHTTPRequestHandler, HTTPServer
 from pathlib import Path
 from typing import Any
 
@@ -31,8 +30,9 @@ from flocktime.events import waiting
 from flocktime.flock import Flock, ReferenceStatus
 from flocktime.flock._page_files import Report, write_report
 from tests.addresses import refusing_server
+from tests.cli.status_server import server
 from tests.cli.statuses import FULL
-from tests.support import environment
+from tests.interpreters import Python, environment
 from tests.unit.flocks import TIMEOUT_S, flocks, status_with
 
 
@@ -40,29 +40,6 @@ from tests.unit.flocks import TIMEOUT_S, flocks, status_with
 def _needs_rich() -> None:
     """A skip of the whole module would also skip the modules that import ``server``."""
     pytest.importorskip("rich")
-
-
-@contextmanager
-def server(content: bytes, code: int = 200) -> Iterator[str]:
-    """An HTTP server that gives this answer to every request."""
-
-    class Handler(BaseHTTPRequestHandler):
-        def do_GET(self) -> None:
-            self.send_response(code)
-            self.end_headers()
-            self.wfile.write(content)
-
-        def log_message(self, format: str, *args: object) -> None:
-            pass
-
-    with HTTPServer(("127.0.0.1", 0), Handler) as running:
-        thread = threading.Thread(target=running.serve_forever, args=(0.02,))
-        thread.start()
-        try:
-            yield f"127.0.0.1:{running.server_address[1]}"
-        finally:
-            running.shutdown()
-            thread.join()
 
 
 @contextmanager
@@ -328,8 +305,8 @@ def test_watching() -> None:
     """``--watch --json`` prints a line per second until interrupted, and exits with the code of the latest answer."""
     with Flock("127.0.0.1:0") as flock:
         node = StatusServer(Address("127.0.0.1", 0), flock)
-        arguments = [sys.executable, "-P", "-m", "flocktime", "status", str(node.address), "--watch", "--json"]
-        with subprocess.Popen(arguments, env=environment(), stdout=subprocess.PIPE, text=True) as process:
+        arguments = ["-P", "-m", "flocktime", "status", str(node.address), "--watch", "--json"]
+        with Python(*arguments, stdout=subprocess.PIPE, text=True) as process:
             assert process.stdout is not None
             for _ in range(2):
                 assert json.loads(process.stdout.readline())["state"] in ("alone", "joining")
@@ -347,9 +324,10 @@ def test_on_a_terminal(which: str) -> None:
     with Flock("127.0.0.1:0", name="shown") as flock:
         node = StatusServer(Address("127.0.0.1", 0), flock)
         own = {"node": ["--listen", "127.0.0.1:0", "--name", "shown"], "status": [str(node.address), "--watch"]}[which]
-        arguments = [sys.executable, "-P", "-m", "flocktime", which, *own]
         env = environment(TERM="xterm", COLUMNS="120", LINES="40")
-        with subprocess.Popen(arguments, env=env, stdin=theirs, stdout=theirs, stderr=theirs) as process:
+        with Python(
+            "-P", "-m", "flocktime", which, *own, env=env, stdin=theirs, stdout=theirs, stderr=theirs
+        ) as process:
             os.close(theirs)
             seen = b""
             while b"alone" not in seen or b"shown" not in seen:

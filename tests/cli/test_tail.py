@@ -16,8 +16,8 @@ from flocktime.replay._tail.slow_calls import evaluated
 from flocktime.replay.formats import read_spans
 from tests.cli.call_world import System
 from tests.cli.costliest import names_the_costliest
-from tests.replay.test_traces import path_of
-from tests.support import count_steps
+from tests.replay.recorded import path_of
+from tests.tracing import count_steps
 
 if TYPE_CHECKING:
     from collections.abc import Iterable

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gzip
 import json
 import os
-import subprocess
 import sys
 from base64 import b64encode
 from pathlib import Path
@@ -18,6 +17,7 @@ from flocktime import BACKEND
 from flocktime.cli.main import main
 from flocktime.replay import Limits, _reading, find_correction, slow_calls
 from flocktime.replay.formats import _otlp_lines, read_spans
+from tests.interpreters import run_python
 from tests.replay.scenes import CLIENT, SERVER, Process, Scene
 
 SPANS_OF_A_TRACE = 5
@@ -201,12 +201,12 @@ def test_replay_writes_text_under_any_name() -> None:
 @pytest.mark.parametrize("command", ["deskew", "replay"])
 def test_a_failed_write(command: str) -> None:
     """It has the exit code 2, reports the path, and leaves the earlier output as it was."""
-    arguments = [sys.executable, "-m", "flocktime", command, str(shop().written(Path()))]
+    arguments = ["-m", "flocktime", command, str(shop().written(Path()))]
     with Path("/dev/full").open("w") as full:
-        assert subprocess.run(arguments, stdout=full, stderr=subprocess.DEVNULL, check=False).returncode == 2
+        assert run_python(*arguments, stdout=full, check=False).returncode == 2
     Path("output").write_text("earlier")
-    limited = ["sh", "-c", 'ulimit -f 1; exec "$@"', "sh", *arguments, "--output", "output"]
-    failed = subprocess.run(limited, capture_output=True, check=False)
+    limited = ["sh", "-c", 'ulimit -f 1; exec "$@"', "sh"]
+    failed = run_python(*arguments, "--output", "output", prefix=limited, text=False, check=False)
     assert failed.returncode == 2
     assert b" output: File too large" in failed.stderr
     assert Path("output").read_text() == "earlier"

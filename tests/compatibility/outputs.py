@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import re
 import subprocess
-import sys
 import tempfile
 import urllib.error
 import urllib.request
@@ -19,6 +18,7 @@ from tests.compatibility import kafka_job
 from tests.compatibility.commands import run
 from tests.compatibility.comparison import Names, Surface
 from tests.compatibility.modules import imported
+from tests.interpreters import Python
 
 
 def _keys(data: object) -> Names:
@@ -82,7 +82,6 @@ def outputs_of_core() -> Surface:
     with tempfile.TemporaryDirectory() as folder:
         page = f"{folder}/host.page"
         command = [
-            sys.executable,
             "-P",
             "-m",
             "flocktime",
@@ -91,7 +90,7 @@ def outputs_of_core() -> Surface:
             "--listen=127.0.0.1:0",
             "--status=127.0.0.1:0",
         ]
-        with subprocess.Popen([*command, f"--page={page}"], stdout=subprocess.PIPE, text=True) as node:
+        with Python(*command, f"--page={page}", stdout=subprocess.PIPE, text=True) as node:
             assert node.stdout is not None
             try:
                 events = [json.loads(node.stdout.readline())]

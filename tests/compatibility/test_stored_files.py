@@ -20,11 +20,11 @@ from flocktime.integrations.headers import extract
 from flocktime.order import VersionVector
 from flocktime.replay import read_log
 from flocktime.testing import ManualSource
+from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page import records
-from tests.cli.test_status import server
+from tests.cli.status_server import server
 from tests.compatibility import kafka_job, traces
 from tests.compatibility.record import AFTER, LOG, forms
-from tests.support import needs_compiled_backend
 
 HERE = Path(__file__).parent
 

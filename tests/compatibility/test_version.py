@@ -9,7 +9,7 @@ from packaging.version import Version
 
 import flocktime
 from tests.compatibility.releases import HERE, RELEASES
-from tests.support import ROOT
+from tests.repository import ROOT
 
 
 @pytest.mark.parametrize("release", RELEASES)

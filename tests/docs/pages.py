@@ -13,7 +13,9 @@ from pathlib import Path
 from typing import Any
 
 from tests.addresses import with_own_peers
-from tests.support import ROOT, environment
+from tests.interpreters import environment, run_python
+from tests.repository import ROOT
+from tests.waiting import LIMIT_S
 
 FENCE = re.compile(r"^(?P<indent> *)```(?P<language>\w*)(?: +(?P<mode>\w+))? *$")
 ELSEWHERE = {"service", "client", "skip"}
@@ -104,6 +106,7 @@ def finished_commands(block: Block, folder: Path) -> Iterator[tuple[str, subproc
         line, _, expected = printed.partition("\n")
         finished = subprocess.run(
             ["/bin/sh", "-c", line],
+            timeout=LIMIT_S,
             cwd=folder,
             env=environment(PATH=search, COLUMNS="160", NO_COLOR="1"),
             stdout=subprocess.PIPE,
@@ -118,15 +121,7 @@ def run_program(block: Block, printed: str | None, folder: Path) -> None:
     """Run one block as a file. It must print the given text, apart from the digits of timestamps."""
     file = folder / f"line_{block.line}.py"
     file.write_text(block.code, encoding="utf-8")
-    finished = subprocess.run(
-        [sys.executable, "-P", file.name],
-        cwd=folder,
-        env=environment(),
-        stdout=subprocess.PIPE,
-        stderr=subprocess.STDOUT,
-        text=True,
-        check=False,
-    )
+    finished = run_python("-P", file.name, check=False, cwd=folder, stderr=subprocess.STDOUT)
     where = f"{block.path.name}, line {block.line}"
     assert finished.returncode == 0, f"{where}:\n{finished.stdout}"
     if printed is not None:
@@ -141,25 +136,20 @@ def _trimmed(text: str) -> list[str]:
 def _run_as_tests(block: Block, folder: Path) -> None:
     file = folder / f"test_line_{block.line}.py"
     file.write_text(block.code, encoding="utf-8")
-    finished = subprocess.run(
-        [
-            sys.executable,
-            "-m",
-            "pytest",
-            "-q",
-            "-p",
-            "flocktime.testing.plugin",
-            "-p",
-            "no:cacheprovider",
-            "--rootdir",
-            ".",
-            file.name,
-        ],
+    finished = run_python(
+        "-m",
+        "pytest",
+        "-q",
+        "-p",
+        "flocktime.testing.plugin",
+        "-p",
+        "no:cacheprovider",
+        "--rootdir",
+        ".",
+        file.name,
+        check=False,
         cwd=folder,
         env=environment(PYTEST_DISABLE_PLUGIN_AUTOLOAD="1"),
-        capture_output=True,
-        text=True,
-        check=False,
     )
     assert finished.returncode == 0, f"{block.path.name}, line {block.line}:\n{finished.stdout}{finished.stderr}"
 

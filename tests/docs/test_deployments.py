@@ -16,9 +16,11 @@ import pytest
 
 from flocktime import Clock, Flock
 from flocktime.cli.main import _parser
+from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page.records import memory
 from tests.docs.pages import blocks
-from tests.support import ROOT, environment, needs_compiled_backend
+from tests.interpreters import environment
+from tests.repository import ROOT
 
 PAGE = ROOT / "docs" / "operations/deployment.md"
 BLOCKS = blocks(PAGE, PAGE.read_text(encoding="utf-8"))

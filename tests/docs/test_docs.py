@@ -25,7 +25,7 @@ from tools.release.absolute_links import README, absolute, for_the_index
 
 import flocktime
 from tests.docs.pages import DOCUMENTS, ELSEWHERE, blocks, name_of, run, run_commands, run_program
-from tests.support import ROOT
+from tests.repository import ROOT
 
 
 @pytest.mark.parametrize("path", DOCUMENTS, ids=name_of)

@@ -8,7 +8,7 @@ from pathlib import Path
 import pytest
 
 from tests.docs.pages import name_of
-from tests.support import ROOT
+from tests.repository import ROOT
 
 FOLDERS = ("benches", "docs", "examples", "python", "rust", "tests", "tools")
 #: Folders that a build or an installation adds.

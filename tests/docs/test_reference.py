@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import json
 import re
-import subprocess
 import sys
 from pathlib import Path
 
@@ -13,7 +12,8 @@ from tools.manual import api, reference
 
 import flocktime
 from tests.docs.pages import name_of
-from tests.support import ROOT, environment
+from tests.interpreters import environment, run_python
+from tests.repository import ROOT
 
 DOCS = ROOT / "docs"
 
@@ -25,7 +25,7 @@ def page(name: str) -> str:
 def test_generated_pages_are_up_to_date() -> None:
     """They change with the metrics, the public names and the methods of the main classes."""
     program = "import json; from tools.manual import reference; print(json.dumps(reference.pages()))"
-    printed = subprocess.check_output([sys.executable, "-c", program], env=environment(FLOCKTIME_PURE="1"))
+    printed = run_python("-c", program, text=False, env=environment(FLOCKTIME_PURE="1")).stdout
     stale = [name for name, text in json.loads(printed).items() if page(name) != text]
     assert not stale, f"run: PYTHONPATH=python {sys.executable} -m tools.manual --pages"
 

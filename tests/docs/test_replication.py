@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import socket
-import subprocess
 import sys
 from pathlib import Path
 
@@ -11,7 +10,7 @@ import httpx
 import pytest
 
 from tests.docs.pages import source
-from tests.support import environment
+from tests.interpreters import Python, environment, run_python
 
 SERVICE = """
 import os, sys, fastapi, httpx
@@ -74,8 +73,8 @@ def test_the_sqlalchemy_fragments() -> None:
     fragments = [
         source("guide/replication.md", text) for text in ("class Track", "class User", "def consume", "class Event")
     ]
-    command = [sys.executable, "-c", "".join([first_model(), *fragments, USE_OF_FRAGMENTS])]
-    assert subprocess.check_output(command, env=environment(), text=True) == "{'paid': 2}\n{'paid': 1}\n"
+    command = ["-c", "".join([first_model(), *fragments, USE_OF_FRAGMENTS])]
+    assert run_python(*command).stdout == "{'paid': 2}\n{'paid': 1}\n"
 
 
 @pytest.mark.skipif(sys.platform == "win32", reason="uvicorn cannot inherit a socket on Windows")
@@ -85,14 +84,13 @@ def test_replication_over_http(tmp_path: Path) -> None:
     (tmp_path / "notes.py").write_text(first_model() + service, encoding="utf-8")
     with socket.create_server(("127.0.0.1", 0)) as listener:
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
-        serve = [sys.executable, "-m", "uvicorn", "notes:app", "--fd", str(listener.fileno())]
+        serve = ["-m", "uvicorn", "notes:app", "--fd", str(listener.fileno())]
         sender, receiver = (environment(DATABASE_URL=f"sqlite:///{name}.db", no_proxy="*") for name in ("eu", "us"))
-        with subprocess.Popen(serve, cwd=tmp_path, env=sender, pass_fds=[listener.fileno()]) as server:
+        with Python(*serve, cwd=tmp_path, env=sender, pass_fds=[listener.fileno()]) as server:
             try:
                 httpx.post(f"{url}/notes?text=hello", timeout=60, trust_env=False).raise_for_status()
-                pull = [sys.executable, "notes.py", "eu", url]
                 for _ in range(2):
-                    assert subprocess.check_output(pull, cwd=tmp_path, env=receiver, text=True) == "hello\n"
+                    assert run_python("notes.py", "eu", url, cwd=tmp_path, env=receiver).stdout == "hello\n"
             finally:
                 server.kill()
 
@@ -133,6 +131,5 @@ def test_the_django_example(tmp_path: Path) -> None:
     (tmp_path / "shop" / "models.py").write_text(
         source("guide/replication.md", "class Author") + views, encoding="utf-8"
     )
-    command = [sys.executable, "-c", f"import sys; sys.path.append('.')\n{DJANGO_PROJECT}"]
-    done = subprocess.run(command, cwd=tmp_path, env=environment(), capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    command = ["-c", f"import sys; sys.path.append('.')\n{DJANGO_PROJECT}"]
+    run_python(*command, cwd=tmp_path)

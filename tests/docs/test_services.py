@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 import shlex
 import socket
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from dataclasses import replace
@@ -19,7 +17,9 @@ import pytest
 from flocktime import BACKEND, Clock, Flock, Timestamp
 from flocktime.testing import SkewedSource
 from tests.docs.pages import TIMESTAMP, Block, blocks, run_program
-from tests.support import ROOT, environment
+from tests.interpreters import Python
+from tests.repository import ROOT
+from tests.servers import KEEP_ALIVE
 
 pytestmark = pytest.mark.processes
 
@@ -32,8 +32,6 @@ FOUND = [block for page in PAGES for block in blocks(page, page.read_text(encodi
 SERVICES = [(block, command) for block, command in pairwise(FOUND) if block.mode == "service"]
 CLIENTS = [(block, printed) for block, printed in pairwise(FOUND) if block.mode == "client"]
 PATIENCE_S = 60.0
-#: Servers close idle connections after 2 to 5 s. On a busy machine, a client may send its next request at that very moment.
-KEEP_ALIVE = {"uvicorn": "--timeout-keep-alive=600", "gunicorn": "--keep-alive=600"}
 
 
 @contextmanager
@@ -58,11 +56,8 @@ def served(block: Block, command: Block, folder: Path) -> Iterator[str]:
         (folder / "orders.py").write_text(code, encoding="utf-8")
         program = command.code.split()[0]
         option = {"uvicorn": "--fd={}", "gunicorn": "--bind=fd://{}"}[program].format(listener.fileno())
-        server = subprocess.Popen(
-            [sys.executable, "-m", *shlex.split(command.code), option, KEEP_ALIVE[program]],
-            cwd=folder,
-            env=environment(),
-            pass_fds=[listener.fileno()],
+        server = Python(
+            "-m", *shlex.split(command.code), option, KEEP_ALIVE[program], cwd=folder, pass_fds=[listener.fileno()]
         )
         try:
             httpx.get(

@@ -23,7 +23,7 @@ from pyarrow import parquet
 from flocktime import Clock, Timestamp
 from flocktime.integrations.psycopg import register
 from tests.docs.pages import blocks, source
-from tests.support import ROOT
+from tests.repository import ROOT
 
 EXAMPLES = ROOT / "examples" / "storing"
 RECIPES = runpy.run_path(str(EXAMPLES / "data_frames.py"))

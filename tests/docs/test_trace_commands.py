@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import shlex
 import subprocess
-import sys
 from pathlib import Path
 from random import Random
 
@@ -13,7 +12,7 @@ import pytest
 
 from flocktime.replay import read_log, replay, slow_calls
 from tests.docs.pages import source
-from tests.support import environment
+from tests.interpreters import environment, run_python
 
 pytestmark = pytest.mark.processes
 
@@ -31,14 +30,13 @@ shop {"shop":2, "stock":2}
 
 def printed(command: str, folder: Path, exit_code: int = 0) -> list[str]:
     """The lines that a command of flocktime writes to standard output and standard error."""
-    finished = subprocess.run(
-        [sys.executable, "-m", *shlex.split(command)],
+    finished = run_python(
+        "-m",
+        *shlex.split(command),
+        check=False,
         cwd=folder,
         env=environment(COLUMNS="160", NO_COLOR="1"),
-        stdout=subprocess.PIPE,
         stderr=subprocess.STDOUT,
-        text=True,
-        check=False,
     )
     assert finished.returncode == exit_code, finished.stdout
     return [line.rstrip() for line in finished.stdout.splitlines()]

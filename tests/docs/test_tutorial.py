@@ -7,7 +7,6 @@ import re
 import shlex
 import socket
 import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
@@ -15,16 +14,18 @@ from pathlib import Path
 import httpx
 import pytest
 
+from tests.backends import needs_compiled_backend
 from tests.docs.pages import TIMESTAMP, Block, blocks
-from tests.support import ROOT, environment, needs_compiled_backend
-from tests.unit.flocks import until
+from tests.interpreters import Python, environment, run_python
+from tests.repository import ROOT
+from tests.waiting import until
 
 pytestmark = pytest.mark.processes
 
 PAGE = ROOT / "docs" / "tutorial.md"
 STEPS = [blocks(PAGE, text) for text in re.split(r"^## \d\. ", PAGE.read_text(encoding="utf-8"), flags=re.MULTILINE)]
 PATIENCE_S = 120.0
-FLOCKTIME = [sys.executable, "-m", "flocktime"]
+FLOCKTIME = ["-m", "flocktime"]
 #: A service listens on any port, reports it, and reads the addresses of the other members when the test knows them all.
 OWN_PORTS = {
     "Flock(address, peers=PEERS,": 'Flock("127.0.0.1:0", peers=lambda: Path("peers").read_text().split(), round=0.05,',
@@ -51,8 +52,8 @@ def first_line(path: Path) -> str:
 @contextmanager
 def running(command: list[str], output: Path, variables: dict[str, str], *descriptors: int) -> Iterator[None]:
     with output.open("wb") as file:
-        process = subprocess.Popen(
-            command,
+        process = Python(
+            *command,
             cwd=output.parent,
             env=environment(no_proxy="*", **variables),
             stdout=file,
@@ -88,7 +89,7 @@ def services(step: int, folder: Path, changes: dict[str, str]) -> Iterator[str]:
             assert option == "--port"
             variables = dict(changed(each).split("=") for each in (service, skew))
             descriptor = listeners[port].fileno()
-            command = [sys.executable, "-m", *server, f"--fd={descriptor}"]
+            command = ["-m", *server, f"--fd={descriptor}"]
             stack.enter_context(running(command, folder / f"{variables['SERVICE']}.out", variables, descriptor))
         ((*_, url),) = commands(step, "curl -X POST ")
         yield changed(url)
@@ -98,7 +99,7 @@ def order(step: int, url: str, folder: Path) -> str:
     """Place an order, and compare the merged log with the tutorial's, apart from the digits of timestamps."""
     assert httpx.post(url, trust_env=False, timeout=PATIENCE_S).json() == "confirmed"
     ((_, *merge),) = commands(step, "flocktime merge ")
-    log = subprocess.check_output([*FLOCKTIME, *merge], cwd=folder, env=environment(), text=True)
+    log = run_python(*FLOCKTIME, *merge, cwd=folder).stdout
     assert TIMESTAMP.sub("TIMESTAMP", log) == TIMESTAMP.sub("TIMESTAMP", outputs(step)[0].code)
     return log
 
@@ -151,7 +152,7 @@ def test_a_flock_outvotes_the_wrong_clock(tmp_path: Path) -> None:
 
         def reports_stock() -> bool:
             command = [*FLOCKTIME, "status", nodes[0]["status_address"]]
-            status = subprocess.run(command, env=environment(), capture_output=True, text=True, check=False).stdout
+            status = run_python(*command, check=False).stdout
             return shows(outputs(4)[1], status) and f"{stock} (node" in " ".join(status.split())
 
         assert commands(4, "flocktime status ") == [["flocktime", "status", "7701"]]

@@ -7,9 +7,9 @@ import os
 import signal
 import socket
 import subprocess
-import threading
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager, suppress
+from functools import partial
 from itertools import chain
 from pathlib import Path
 from typing import Any
@@ -21,15 +21,9 @@ from pyflink.common import Configuration
 from pyflink.find_flink_home import _find_flink_home
 from pyflink.table import EnvironmentSettings, TableEnvironment
 
+from tests import waiting
 
-def until(condition: Callable[[], object]) -> None:
-    """Wait for a condition; fails after two minutes."""
-    pause = threading.Event()
-    for _ in range(1_200):
-        if condition():
-            return
-        pause.wait(0.1)
-    raise AssertionError("the condition was not fulfilled")
+until = partial(waiting.until, pause_s=0.1)
 
 
 class Cluster:

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from contextlib import ExitStack
 from functools import cache
 from socket import create_server
@@ -13,7 +11,7 @@ import pytest
 from flocktime.integrations import refusals
 from flocktime.integrations._shared import own_hosts
 from flocktime.integrations.logging import _stamping
-from tests.support import environment
+from tests.interpreters import Python
 
 
 @pytest.fixture(autouse=True)
@@ -38,14 +36,13 @@ def web_server():
         def start(*arguments):
             with create_server(("127.0.0.1", 0)) as listener:
                 command = [
-                    sys.executable,
                     "-P",
                     "-m",
                     "tests.instrument.web_servers",
                     str(listener.fileno()),
                     *arguments,
                 ]
-                process = subprocess.Popen(command, pass_fds=[listener.fileno()], env=environment())
+                process = Python(*command, pass_fds=[listener.fileno()])
                 stack.callback(process.wait)
                 stack.callback(process.kill)
                 return f"http://127.0.0.1:{listener.getsockname()[1]}"

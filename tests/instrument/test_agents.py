@@ -8,12 +8,10 @@ from __future__ import annotations
 
 import json
 import os
-import subprocess
-import sys
 
 import pytest
 
-from tests.support import environment
+from tests.interpreters import environment, run_python
 
 FOLDER = os.environ.get("TRACING_AGENTS")
 pytestmark = pytest.mark.skipif(not FOLDER, reason="TRACING_AGENTS must be a folder with newrelic and ddtrace")
@@ -28,9 +26,8 @@ def test_each_path_has_timestamps_and_a_trace(agent, order):
         name: value for name, value in environment().items() if not name.startswith(("DD_", "NEW_RELIC_", "OTEL_"))
     }
     variables["PYTHONPATH"] = os.pathsep.join([FOLDER, variables["PYTHONPATH"]])
-    command = [sys.executable, "-P", "-m", "tests.instrument.traced_services", agent, *order.split()]
-    result = subprocess.run(command, env=variables, capture_output=True, text=True, timeout=300, check=False)
-    assert result.returncode == 0, result.stderr
+    command = ["-P", "-m", "tests.instrument.traced_services", agent, *order.split()]
+    result = run_python(*command, env=variables)
     paths = json.loads(result.stdout.splitlines()[-1])
     expected = {"merged_by_server": 1, "merged_by_client": 1, "is_one_trace": True}
     assert len(paths) == 25

@@ -5,9 +5,6 @@ from __future__ import annotations
 import asyncio
 import doctest
 import logging
-import subprocess
-import sys
-from textwrap import dedent
 
 import httpx
 import pytest
@@ -19,16 +16,8 @@ from flocktime.integrations import _instrument, wsgi
 from flocktime.integrations._instrument import patching
 from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import counters
-from tests.instrument.test_http import CLIENTS
-from tests.support import environment
-
-
-def run(program, cwd=None, **variables):
-    """Run a program in a new interpreter, and return its log."""
-    command = [sys.executable, "-c", dedent(program)]
-    done = subprocess.run(command, env=environment(**variables), cwd=cwd, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
-    return done.stderr
+from tests.instrument.clients import CLIENTS
+from tests.instrument.programs import run
 
 
 def test_the_examples_run() -> None:

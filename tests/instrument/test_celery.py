@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
-import sys
 from contextlib import suppress
 from types import SimpleNamespace
 
@@ -18,9 +16,10 @@ from flocktime import Timestamp, instrument
 from flocktime.integrations._shared import celery_tasks
 from flocktime.integrations.celery import connect
 from tests.celery_on_files import TIMEOUT_S, make_app, wait
-from tests.instrument import test_call
+from tests.instrument import programs
 from tests.instrument.clocks import SKEW_US, counted, failing, standing
-from tests.support import ROOT, environment
+from tests.interpreters import Python, environment, run_python
+from tests.repository import ROOT
 
 
 @pytest.fixture(autouse=True)
@@ -33,11 +32,11 @@ def _not_connected(monkeypatch):
 def worker(request, tmp_path):
     """The application for a running prefork worker."""
     command = [
-        sys.executable, "-P", "-m", "celery", "--quiet", "--app", "tests.instrument.celery_worker",
+        "-P", "-m", "celery", "--quiet", "--app", "tests.instrument.celery_worker",
         "worker", "--pool", "prefork", "--concurrency", "1", "--without-gossip", "--without-mingle", "--without-heartbeat",
     ]  # fmt: skip
     app, variables = make_app(tmp_path), environment(CELERY_FOLDER=str(tmp_path), CELERY_SET_UP=request.param)
-    with subprocess.Popen(command, cwd=ROOT, env=variables, start_new_session=True) as process:
+    with Python(*command, cwd=ROOT, env=variables, start_new_session=True) as process:
         yield app
         os.killpg(process.pid, signal.SIGKILL)  # the worker takes seconds to end by itself
 
@@ -151,7 +150,7 @@ app = Celery(broker="memory://", backend="cache+memory://")
 app.backend.mark_as_done(app.send_task("work").id, 1)
 assert counters(clock)["injected"] == 2 and not instrumented()["failed"]
 """
-    subprocess.run([sys.executable, "-P", "-c", program], env=environment(), check=True, timeout=TIMEOUT_S)
+    run_python("-P", "-c", program)
 
 
 @pytest.mark.parametrize(("ending", "line"), [("failure", "raised unexpected"), ("return", "succeeded in")])
@@ -188,5 +187,5 @@ def test_the_time_of_a_result_keeps_its_meaning(tmp_path, zone, version):
         done = app.backend.get_task_meta("first")["date_done"].replace(tzinfo=datetime.UTC)
         assert abs(done - datetime.datetime.now(datetime.UTC)) < datetime.timedelta(minutes=30)
     """
-    log = test_call.run(program, tmp_path, TZ=zone)
+    log = programs.run(program, tmp_path, TZ=zone)
     assert log.count("Upgrade Celery to 5.3") == (1 if version == "untested" else 0)

@@ -2,31 +2,24 @@
 
 from __future__ import annotations
 
-from contextlib import closing
-
 import falcon.asgi
 import falcon.testing
 import flask
 import pytest
-from tornado.httpclient import HTTPClient
 
 from flocktime import Clock, instrument
-from tests.instrument import test_http
-from tests.instrument.test_call import run
+from tests.instrument import clients
+from tests.instrument.clients import with_tornado
+from tests.instrument.programs import run
 from tests.instrument.web_servers import FURTHER_FRAMEWORKS
-
-
-def with_tornado(url):
-    with closing(HTTPClient()) as client:
-        return client.fetch(url, raise_error=False, request_timeout=60).code
 
 
 @pytest.mark.parametrize("framework", FURTHER_FRAMEWORKS)
 def test_order_and_strangers(web_server, framework) -> None:
     """Requests and responses carry timestamps, but only for private callers."""
-    for client in (test_http.with_requests, with_tornado):
-        test_http.test_order(web_server, framework, client, "call")
-    test_http.test_strangers(web_server, framework, "call")
+    for client in (clients.with_requests, with_tornado):
+        clients.check_order(web_server, framework, client, "call")
+    clients.check_strangers(web_server, framework, "call")
 
 
 @pytest.mark.parametrize("application", [falcon.App, falcon.asgi.App])

@@ -5,7 +5,6 @@ from __future__ import annotations
 import asyncio
 import json
 import subprocess
-import sys
 import threading
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import suppress
@@ -21,8 +20,8 @@ from flocktime.integrations._instrument.libraries.grpc import _accept, _check_sk
 from flocktime.integrations.grpc import ClientInterceptor, ServerInterceptor, async_client_interceptors
 from tests.instrument.clocks import SKEW_US, START_US, counted, failing, standing
 from tests.instrument.grpc_servers import KINDS, service, stream, unary
-from tests.instrument.test_neighbours import wait_for_notices
-from tests.support import environment
+from tests.instrument.programs import wait_for_notices
+from tests.interpreters import Python, run_python
 
 TIMEOUT_S = 120
 OPTIONS = [("grpc.enable_http_proxy", 0)]
@@ -32,9 +31,8 @@ SERVERS = ["threads", "asyncio", "mixed"]
 
 @pytest.fixture(scope="module")
 def peer():
-    command = [sys.executable, "-P", "-m", "tests.instrument.grpc_servers"]
-    with subprocess.Popen(
-        command, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True, env=environment()
+    with Python(
+        "-P", "-m", "tests.instrument.grpc_servers", stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True
     ) as process:
 
         def reset(skew_us=0):
@@ -272,7 +270,7 @@ instrument()
 assert "flocktime" in dict(stub.with_call(b"")[1].trailing_metadata())
 assert not instrumented()["failed"]
 """
-    subprocess.run([sys.executable, "-P", "-c", program], env=environment(), check=True, timeout=TIMEOUT_S)
+    run_python("-P", "-c", program)
 
 
 def test_a_skipped_name_with_a_private_address(monkeypatch, capsys):

@@ -20,8 +20,8 @@ from flocktime.flock._page_files import read_report, remove_report
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.campaigns.host_page.records import memory
-from tests.support import environment
-from tests.unit.flocks import until
+from tests.interpreters import Python, environment
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")]
 
@@ -63,9 +63,7 @@ class Host:
         }
         variables = environment(**{f"FLOCKTIME_{name}": str(value) for name, value in (values | changes).items()})
         pipes = dict.fromkeys(["stdin", "stdout", "stderr"], subprocess.PIPE)
-        process = self.stack.enter_context(
-            subprocess.Popen([sys.executable, "-P", *arguments], env=variables, text=True, **pipes)
-        )
+        process = self.stack.enter_context(Python("-P", *arguments, env=variables, text=True, **pipes))
         self.stack.callback(process.kill)
         return process
 

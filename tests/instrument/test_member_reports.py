@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
 import sys
 from dataclasses import replace
 from pathlib import Path
@@ -15,7 +14,7 @@ from flocktime.cli.main import main
 from flocktime.flock import FlockStatus, _page_files
 from flocktime.integrations._instrument import reporting, startup
 from flocktime.integrations._instrument.reporting import Reporter
-from tests.support import environment
+from tests.interpreters import environment, run_python
 
 pytestmark = pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")
 
@@ -130,7 +129,7 @@ def test_metrics(page, tmp_path, is_multiprocess):
     if is_multiprocess:
         variables = environment(PROMETHEUS_MULTIPROC_DIR=str(tmp_path))
         for _ in range(2):
-            subprocess.run([sys.executable, "-P", "-c", WORKER, page], env=variables, check=True, timeout=120)
+            run_python("-P", "-c", WORKER, page, env=variables)
         MultiProcessCollector(registry, str(tmp_path))
     else:
         registry.register(FlocktimeCollector(clock))

@@ -29,10 +29,9 @@ from botocore.credentials import Credentials
 from flocktime import Clock, instrument
 from flocktime.integrations.headers import counters
 from flocktime.testing import SkewedSource
+from tests.instrument.clients import CLIENTS, with_tornado
 from tests.instrument.clocks import failing
-from tests.instrument.test_call import run
-from tests.instrument.test_further_frameworks import with_tornado
-from tests.instrument.test_http import CLIENTS
+from tests.instrument.programs import run, wait_for_notices
 
 AUTHORITY = trustme.CA()
 
@@ -249,12 +248,6 @@ def cluster_dns(server, monkeypatch):
     )
     monkeypatch.setattr("aiohttp.connector.DefaultResolver", aiohttp.ThreadedResolver)
     monkeypatch.setenv("no_proxy", "*")
-
-
-def wait_for_notices():
-    for thread in threading.enumerate():
-        if thread.name in ("flocktime-log", "flocktime-lookup"):
-            thread.join(60)
 
 
 @pytest.mark.parametrize("get", [*CLIENTS, with_tornado])

@@ -2,9 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
-
 import flask
 import pytest
 from opentelemetry.sdk.trace import TracerProvider
@@ -19,7 +16,7 @@ from flocktime.integrations.opentelemetry import (
     set_clock,
 )
 from tests.instrument.clocks import SKEW_US, counted, standing
-from tests.support import environment
+from tests.interpreters import environment, run_python
 
 
 @pytest.fixture(autouse=True)
@@ -103,4 +100,4 @@ from opentelemetry.propagate import inject
 inject(carrier)
 assert len(carrier) == counters(clock)["injected"] == {count}
 """
-    subprocess.run([sys.executable, "-P", "-c", program], env=environment(OTEL_PROPAGATORS=propagators), check=True)
+    run_python("-P", "-c", program, env=environment(OTEL_PROPAGATORS=propagators))

@@ -9,9 +9,9 @@ import pytest
 from flocktime import Clock
 from flocktime.integrations._instrument import environment, startup
 from flocktime.testing import ManualSource
+from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page.records import memory
 from tests.processes.children import forked
-from tests.support import needs_compiled_backend
 
 pytestmark = [needs_compiled_backend, pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")]
 

@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import re
 import subprocess
-import sys
 from socket import create_connection, create_server
 
 import pytest
 
 from flocktime import Clock
-from tests.instrument.test_call import run
-from tests.support import ROOT, environment
+from tests.instrument.programs import run
+from tests.interpreters import Python, environment, run_python
+from tests.repository import ROOT
 
 APPLICATION = """
 import flask, flocktime
@@ -68,9 +68,12 @@ def warnings_of(server, folder, addition="", headers=(STAMPED,) * 3):
     (folder / "shop.py").write_text(APPLICATION + addition)
     with create_server(("127.0.0.1", 0)) as listener:
         fd, address = listener.fileno(), listener.getsockname()
-        command = [sys.executable, *(word.format(fd=fd) for word in SERVERS[server])]
-        process = subprocess.Popen(
-            command, cwd=folder, pass_fds=[fd], env=environment(), stderr=subprocess.PIPE, text=True
+        process = Python(
+            *(word.format(fd=fd) for word in SERVERS[server]),
+            cwd=folder,
+            pass_fds=[fd],
+            stderr=subprocess.PIPE,
+            text=True,
         )
     try:
         for header in headers:
@@ -136,6 +139,6 @@ def test_the_recipe_for_applications_that_cannot_be_edited(tmp_path) -> None:
     guide = (ROOT / "docs/guide/instrument.md").read_text()
     (tmp_path / "sitecustomize.py").write_text(re.search(r"(?s)(# \S*sitecustomize.py\n.*?)```", guide)[1])
     child = "import logging; logging.warning('low on paper')"
-    command = [sys.executable, "-c", f"import subprocess, sys; subprocess.run([sys.executable, '-c', {child!r}])"]
-    done = subprocess.run(command, env=environment() | {"PYTHONPATH": str(tmp_path)}, capture_output=True, text=True)
+    command = ["-c", f"import subprocess, sys; subprocess.run([sys.executable, '-c', {child!r}])"]
+    done = run_python(*command, check=False, env=environment() | {"PYTHONPATH": str(tmp_path)})
     assert re.fullmatch(r"00000_\S+ WARNING:root:low on paper\n", done.stderr)

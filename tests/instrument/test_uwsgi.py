@@ -16,7 +16,7 @@ from flocktime.flock import new_key
 from flocktime.flock._page_files import read_report
 from flocktime.testing import SkewedSource
 from tests.instrument.uwsgi_server import Uwsgi
-from tests.unit.flocks import until
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")]
 

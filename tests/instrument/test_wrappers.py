@@ -4,14 +4,14 @@ from __future__ import annotations
 
 import pytest
 
-from tests.instrument.test_call import run
+from tests.instrument.programs import run
 
 PROGRAM = """
 import asyncio, functools, http.client, logging, types
 import aiohttp, fastapi, flask, httpx, requests, urllib3, wrapt
 import flocktime
 from tests.instrument.clocks import counted, standing
-from tests.instrument.test_http import CLIENTS
+from tests.instrument.clients import CLIENTS
 
 class Shop(flask.Flask): pass
 

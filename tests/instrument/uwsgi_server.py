@@ -8,11 +8,10 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 from contextlib import closing, suppress
 from pathlib import Path
 
-from tests.support import environment
+from tests.interpreters import Python, environment
 
 PATIENCE_S = 120
 APPLICATION = """
@@ -40,13 +39,14 @@ class Uwsgi:
         (folder / "orders.py").write_text(APPLICATION)
         variables = environment(FLOCKTIME_PAGE=str(self.page), FLOCKTIME_WAIT=str(PATIENCE_S), **variables)
         variables["PYTHONPATH"] = os.pathsep.join([str(folder), installed, variables["PYTHONPATH"]])
-        command = [sys.executable, Path(installed, "bin/uwsgi"), "--need-app", "--module=orders", *options.split()]
+        command = [Path(installed, "bin/uwsgi"), "--need-app", "--module=orders", *options.split()]
         if "--master" in options:  # these options would enable the master
             command += ["--min-worker-lifetime=0", "--forkbomb-delay=0", "--worker-reload-mercy=3600"]
         with socket.create_server(("127.0.0.1", 0)) as listener, self.log.open("a") as log:
             self._address = listener.getsockname()
-            self.process = subprocess.Popen(
-                [*command, f"--http-socket=fd://{listener.fileno()}"],
+            self.process = Python(
+                *command,
+                f"--http-socket=fd://{listener.fileno()}",
                 pass_fds=[listener.fileno()],
                 env=variables,
                 stdin=subprocess.DEVNULL,

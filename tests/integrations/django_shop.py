@@ -25,7 +25,7 @@ from django.urls import path
 from flocktime import Clock, InvalidTimestamp, Timestamp
 from tests.databases import samples
 from tests.docs.pages import blocks
-from tests.support import ROOT
+from tests.repository import ROOT
 
 if (database := json.loads(sys.argv[1]))["ENGINE"].endswith("mysql"):
     import pymysql

@@ -2,10 +2,8 @@
 
 from __future__ import annotations
 
-import asyncio
 import time
-from collections.abc import Awaitable, Callable, Iterator
-from contextlib import contextmanager
+from collections.abc import Awaitable
 from typing import Any
 
 import pytest
@@ -14,36 +12,10 @@ from multidict import CIMultiDict
 
 from flocktime import Clock, SourceError, Timestamp
 from flocktime.flock import Flock, new_key
-from flocktime.integrations.aiohttp import RECEIVED, client_middleware, setup
+from flocktime.integrations.aiohttp import RECEIVED, client_middleware
 from flocktime.integrations.headers import HEADER, counters
 from tests.integrations.conformance import FAR, check_hostile_headers, check_order, clocks
-
-Handler = Callable[[web.Request], Awaitable[web.StreamResponse]]
-
-
-@contextmanager
-def served(clock: Clock | Flock | None, **handlers: Handler) -> Iterator[tuple[asyncio.Runner, str]]:
-    """A server, its event loop, in which a client can run too, and its address."""
-    app = web.Application()
-    app.add_routes([web.get(f"/{name}", handler) for name, handler in handlers.items()])
-    if clock is not None:
-        setup(app, clock)
-    web_runner = web.AppRunner(app, access_log=None)
-    with asyncio.Runner() as runner:
-        runner.run(web_runner.setup())
-        try:
-            runner.run(web.TCPSite(web_runner, "127.0.0.1", 0).start())
-            host, port = web_runner.addresses[0][:2]
-            yield runner, f"http://{host}:{port}/"
-        finally:
-            runner.run(web_runner.cleanup())
-
-
-async def get(clock: Clock | Flock, url: str) -> Any:
-    """The response to a request with a timestamp, after its text was read."""
-    async with ClientSession(middlewares=[client_middleware(clock)]) as session, session.get(url) as response:
-        await response.text()
-        return response
+from tests.integrations.web_calls import Handler, get, served
 
 
 def handler_with(clock: Clock) -> Handler:

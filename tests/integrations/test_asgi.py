@@ -12,6 +12,7 @@ from flocktime import Clock, Timestamp
 from flocktime.integrations.asgi import FlocktimeMiddleware
 from flocktime.integrations.headers import HEADER, Received, counters
 from flocktime.testing import ManualSource
+from tests.integrations.web_calls import run
 
 START_US = 1_800_000_000_000_000
 REMOTE = Timestamp(START_US + 400_000, 7, node=1)
@@ -33,20 +34,6 @@ class Recorder:
         self.scope = scope
         for message in self.messages:
             await send(message)
-
-
-def run(app: Any, scope: dict[str, Any]) -> list[dict[str, Any]]:
-    """Call an application and return the messages that it sent."""
-    sent: list[dict[str, Any]] = []
-
-    async def send(message: dict[str, Any]) -> None:
-        sent.append(message)
-
-    async def receive() -> dict[str, Any]:
-        raise AssertionError("the application must not receive anything")
-
-    asyncio.run(app(scope, receive, send))
-    return sent
 
 
 def timestamps(message: dict[str, Any]) -> list[Timestamp]:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import os
 import socket
 import subprocess
-import sys
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -20,7 +19,8 @@ import httpx
 import pytest
 
 from flocktime import BACKEND
-from tests.docs.test_services import KEEP_ALIVE
+from tests.interpreters import Python
+from tests.servers import KEEP_ALIVE
 
 CARTS = Path(__file__).parents[2] / "examples" / "carts"
 
@@ -71,10 +71,8 @@ class Service:
     def _start(self, url: str) -> None:
         app = "gateway:app" if url == self.gateway else "carts:app"
         port = url.rpartition(":")[2]
-        command = [sys.executable, "-m", "uvicorn", "--no-access-log", KEEP_ALIVE["uvicorn"], f"--port={port}", app]
-        self._servers[url] = subprocess.Popen(
-            command, cwd=CARTS, env=self._environment, stderr=subprocess.PIPE, text=True
-        )
+        command = ["-m", "uvicorn", "--no-access-log", KEEP_ALIVE["uvicorn"], f"--port={port}", app]
+        self._servers[url] = Python(*command, cwd=CARTS, env=self._environment, stderr=subprocess.PIPE, text=True)
 
     def _wait_until_ready(self, url: str) -> None:
         printed, lines = self._servers[url].stderr, list[str]()

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
-import sys
 from pathlib import Path
 from types import SimpleNamespace
 from typing import Any
@@ -21,7 +19,8 @@ from flocktime.testing import SkewedSource
 from tests.celery_on_files import TIMEOUT_S, make_app, wait
 from tests.docs.pages import recipe
 from tests.integrations.conformance import SERVER_BEHIND_S, check_hostile_headers, check_order, clocks
-from tests.support import ROOT, environment
+from tests.interpreters import Python, environment
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.processes
 
@@ -74,7 +73,7 @@ def test_a_solo_worker(caplog: pytest.LogCaptureFixture) -> None:
 def test_a_prefork_worker(tmp_path: Path) -> None:
     """A task in another process, whose OS clock is behind, issues a greater timestamp than its sender."""
     worker = [
-        sys.executable, "-P", "-m", "celery", "--quiet", "--app", "tests.integrations.celery_worker",
+        "-P", "-m", "celery", "--quiet", "--app", "tests.integrations.celery_worker",
         "worker", "--pool", "prefork", "--concurrency", "1", "--loglevel", "error",
         "--without-gossip", "--without-mingle", "--without-heartbeat",
     ]  # fmt: skip
@@ -83,7 +82,7 @@ def test_a_prefork_worker(tmp_path: Path) -> None:
     sent = sender.now()
     # A worker that runs already could read the file of a message before it is complete.
     result = make_app(tmp_path).send_task("now")
-    process = subprocess.Popen(worker, cwd=ROOT, env=environment(CELERY_FOLDER=str(tmp_path)), start_new_session=True)
+    process = Python(*worker, cwd=ROOT, env=environment(CELERY_FOLDER=str(tmp_path)), start_new_session=True)
     try:
         assert Timestamp.from_hex(wait(result)) > sent
     finally:

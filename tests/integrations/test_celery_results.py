@@ -2,43 +2,13 @@
 
 from __future__ import annotations
 
-import shutil
-import subprocess
 import sys
-import tempfile
-from contextlib import ExitStack
 
 import pytest
 
 from tests.celery_on_files import TIMEOUT_S
-from tests.support import ROOT, environment
 
 pytestmark = pytest.mark.processes
-
-
-@pytest.fixture
-def start():
-    """A function that starts a process, which is killed after the test."""
-    with ExitStack() as stack:
-
-        def start_process(*command):
-            process = subprocess.Popen(command, cwd=ROOT, env=environment(), stdout=subprocess.PIPE, text=True)
-            stack.enter_context(process)
-            stack.callback(process.kill)
-            return process
-
-        yield start_process
-
-
-@pytest.fixture
-def redis(start):
-    """The URL of a Redis server."""
-    if not shutil.which("redis-server"):
-        pytest.skip("Redis is not installed")
-    with tempfile.TemporaryDirectory(dir="/tmp") as folder:  # short enough for the address of a socket
-        server = start("redis-server", "--port", "0", "--unixsocket", f"{folder}/redis", "--save", "")
-        assert any("ready to accept connections" in line.lower() for line in server.stdout)
-        yield f"redis+socket://{folder}/redis"
 
 
 @pytest.mark.parametrize("backend", ["redis", "rpc", "sql"])

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import json
 import sqlite3
-import subprocess
-import sys
 import warnings
 from collections.abc import Iterator
 from contextlib import closing
@@ -38,7 +36,7 @@ from flocktime.integrations.psycopg import register
 from flocktime.integrations.sqlalchemy import TimestampType
 from flocktime.testing import SkewedSource
 from tests.databases import samples
-from tests.support import environment
+from tests.interpreters import run_python
 
 
 def test_sqlite(rng: Random) -> None:
@@ -226,6 +224,5 @@ def test_django(vendor: str, request: pytest.FixtureRequest, tmp_path: Path) -> 
         database |= {"NAME": "postgres", "USER": "postgres", "HOST": request.getfixturevalue("postgres")}
     elif vendor == "mysql":
         database |= {"NAME": "test", "USER": "root", "HOST": request.getfixturevalue("mariadb")}
-    command = [sys.executable, "-P", "-m", "tests.integrations.django_shop", json.dumps(database)]
-    done = subprocess.run(command, cwd=tmp_path, env=environment(), capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    command = ["-P", "-m", "tests.integrations.django_shop", json.dumps(database)]
+    run_python(*command, cwd=tmp_path)

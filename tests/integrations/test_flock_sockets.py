@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import os
 import socket
-import subprocess
-import sys
 import time
 from contextlib import ExitStack, contextmanager
 from typing import TYPE_CHECKING, Any
@@ -16,7 +14,8 @@ import pytest
 from flocktime.flock import Flock, new_key
 from flocktime.integrations.headers import extract, inject
 from flocktime.testing import SkewedSource
-from tests.support import environment, needs_compiled_backend
+from tests.backends import needs_compiled_backend
+from tests.interpreters import Python
 
 from .flock_service import FlockService
 
@@ -87,11 +86,7 @@ def in_a_process(name: str, offset_s: float, ppm: float, round_s: float) -> Iter
         listener.bind(("127.0.0.1", 0))
         listener.listen()
         arguments = [str(listener.fileno()), name, str(offset_s), str(ppm), str(round_s)]
-        process = subprocess.Popen(
-            [sys.executable, "-m", "tests.integrations.flock_service", *arguments],
-            env=environment(),
-            pass_fds=[listener.fileno()],
-        )
+        process = Python("-m", "tests.integrations.flock_service", *arguments, pass_fds=[listener.fileno()])
         try:
             yield "{}:{}".format(*listener.getsockname())
         finally:

@@ -3,12 +3,10 @@
 from __future__ import annotations
 
 import asyncio
-from collections.abc import Iterator
 from typing import Any
 
 import pytest
 from aiokafka import AIOKafkaConsumer, AIOKafkaProducer
-from confluent_kafka import Producer
 
 from flocktime import Timestamp
 from flocktime.integrations.headers import HEADER, extract, inject
@@ -16,15 +14,6 @@ from tests.docs.pages import recipe
 from tests.integrations.conformance import check_hostile_headers, check_order, clocks
 
 pytestmark = pytest.mark.processes
-
-
-@pytest.fixture
-def broker() -> Iterator[str]:
-    """The address of a broker with the topic ``orders``. It lives as long as the producer that simulates it."""
-    producer = Producer({"bootstrap.servers": "simulated", "test.mock.num.brokers": 1, "log_level": 3})
-    (member,) = producer.list_topics("orders", timeout=30).brokers.values()
-    yield f"{member.host}:{member.port}"
-    producer.flush()
 
 
 def test_confluent_kafka(broker: str, caplog: pytest.LogCaptureFixture) -> None:

@@ -7,7 +7,6 @@ import json
 import logging
 import logging.config
 import os
-import subprocess
 import sys
 import threading
 from collections.abc import Iterator
@@ -23,21 +22,10 @@ from flocktime.integrations.logging import EventBufferHandler, TimestampHandler,
 from flocktime.integrations.logging._records import stamp
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending, together
-from tests.support import environment
+from tests.integrations.log_records import Kept
+from tests.interpreters import environment, run_python
 
 needs_fork = pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")
-
-
-class Kept(logging.Handler):
-    """Keeps the formatted records."""
-
-    def __init__(self, level: int = logging.NOTSET, form: str = "%(flocktime)s|%(levelname)s|%(message)s") -> None:
-        super().__init__(level)
-        self.setFormatter(logging.Formatter(form))
-        self.lines: list[str] = []
-
-    def emit(self, record: logging.LogRecord) -> None:
-        self.lines.append(self.format(record))
 
 
 @pytest.fixture
@@ -542,8 +530,7 @@ ENDS = {
 @pytest.mark.parametrize("end", ENDS)
 def test_every_program_ends_with_all_its_lines(end: str, tmp_path: Path) -> None:
     """However a program or its child ends, it does end, and no line is missing or repeated."""
-    program = [sys.executable, "-c", PROGRAM + ENDS[end]]
-    subprocess.run(program, cwd=tmp_path, env=environment(), capture_output=True, timeout=TIMEOUT_S, check=False)
+    run_python("-c", PROGRAM + ENDS[end], check=False, cwd=tmp_path)
     lines = (tmp_path / "service.log").read_text().splitlines()
     names = ["main", "child"] if "child" in ENDS[end] else ["main"]
     lines.sort(key=lambda line: line.startswith("child"))  # a fork does not wait for the remaining lines of its parent
@@ -614,8 +601,8 @@ def test_it_writes_what_a_file_handler_writes(situation: str, overflow: str, tmp
         pytest.skip("this platform does not fork")
     program = f"{BESIDE_A_FILE_HANDLER}{SITUATIONS[situation]}\nlog('after it')"
     settings = {"cwd": tmp_path, "env": environment(OVERFLOW=overflow), "timeout": TIMEOUT_S}
-    command = [sys.executable, "-W", "ignore:This process", "-c", program]  # is multi-threaded, warns a fork
-    ended = subprocess.run(command, capture_output=True, text=True, check=True, **settings)  # type: ignore[call-overload]
+    command = ["-W", "ignore:This process", "-c", program]  # is multi-threaded, warns a fork
+    ended = run_python(*command, **settings)  # type: ignore[call-overload]
     plain, buffered = ((tmp_path / name).read_text().splitlines() for name in ("plain.log", "buffered.log"))
     assert (buffered, ended.stderr) == (plain, "")
     assert len(plain) >= 2
@@ -651,8 +638,7 @@ os.wait()
 @needs_fork
 def test_a_fork_during_a_write(tmp_path: Path) -> None:
     """The child can use a stream to which a thread of its parent was writing when the fork began."""
-    program = [sys.executable, "-c", FORK_DURING_A_WRITE]
-    subprocess.run(program, cwd=tmp_path, env=environment(), capture_output=True, timeout=TIMEOUT_S, check=True)
+    run_python("-c", FORK_DURING_A_WRITE, cwd=tmp_path)
     assert (tmp_path / "service.log").read_text().splitlines() == ["main", "child"]
 
 

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 import tomllib
 from collections.abc import Callable, Iterator
 from importlib import metadata
@@ -31,7 +29,8 @@ from flocktime.integrations.opentelemetry import FlocktimePropagator, TimestampS
 from flocktime.testing import ManualSource
 from tests.docs.pages import recipe
 from tests.integrations.conformance import check_hostile_headers, check_order, clocks
-from tests.support import ROOT, environment
+from tests.interpreters import environment, run_python
+from tests.repository import ROOT
 
 Serve = Callable[[Any], tuple[str, int]]
 
@@ -196,9 +195,7 @@ def test_the_environment_variable(imports: str, tmp_path: Path) -> None:
     if not _is_installed():
         _write_metadata(tmp_path)
         variables["PYTHONPATH"] = f"{tmp_path}:{variables['PYTHONPATH']}"
-    program = [sys.executable, "-P", "-c", imports + PROGRAM]
-    done = subprocess.run(program, env=variables, cwd=tmp_path, capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    run_python("-P", "-c", imports + PROGRAM, env=variables, cwd=tmp_path)
 
 
 def _is_installed() -> bool:

@@ -16,11 +16,9 @@ from sqlalchemy import create_engine
 
 from flocktime.order import NotApplied, VersionVector
 from tests.docs.pages import recipe
-from tests.integrations import test_kafka
 
 pytestmark = pytest.mark.processes
 
-broker = test_kafka.broker  # the fixture
 
 Recipe = dict[str, Any]
 

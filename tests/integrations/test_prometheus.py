@@ -9,7 +9,6 @@ import shutil
 import signal
 import socket
 import subprocess
-import sys
 from datetime import timedelta
 from pathlib import Path
 from types import SimpleNamespace
@@ -23,9 +22,12 @@ from flocktime.flock.metrics import _former
 from flocktime.integrations.headers import extract
 from flocktime.integrations.prometheus import FlocktimeCollector, record
 from flocktime.testing import SkewedSource
+from tests.backends import needs_compiled_backend
 from tests.docs.pages import blocks
-from tests.support import ROOT, environment, needs_compiled_backend
-from tests.unit.flocks import flocks, status_with, together, until
+from tests.interpreters import Python, environment
+from tests.repository import ROOT
+from tests.unit.flocks import flocks, status_with, together
+from tests.waiting import until
 
 WORKERS = 3
 TIMEOUT_S = 60
@@ -157,15 +159,12 @@ def test_several_workers(tmp_path: Path) -> None:
     nodes: set[str] = set()
     refused = 0
     with socket.create_server(("127.0.0.1", 0), backlog=256) as listener:
-        server = subprocess.Popen(
-            [
-                sys.executable,
-                "-m",
-                "gunicorn",
-                f"--workers={WORKERS}",
-                f"--bind=fd://{listener.fileno()}",
-                "orders:app",
-            ],
+        server = Python(
+            "-m",
+            "gunicorn",
+            f"--workers={WORKERS}",
+            f"--bind=fd://{listener.fileno()}",
+            "orders:app",
             cwd=tmp_path,
             pass_fds=[listener.fileno()],
             env=environment(PROMETHEUS_MULTIPROC_DIR=str(tmp_path / "metrics")),

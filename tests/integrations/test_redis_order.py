@@ -6,12 +6,9 @@ import pytest
 from redis import Redis
 
 from tests.docs.pages import source
-from tests.integrations import test_celery_results
 from tests.order.billing import Billing
 
 pytestmark = pytest.mark.processes
-
-start, redis = test_celery_results.start, test_celery_results.redis  # the fixtures
 
 
 def test_a_backlog_with_overlapping_instances(redis, rng, campaign, tmp_path):

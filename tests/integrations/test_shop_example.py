@@ -6,13 +6,13 @@ import os
 import re
 import socket
 import subprocess
-import sys
 from pathlib import Path
 
 import httpx
 import pytest
 
-from tests.docs.test_services import KEEP_ALIVE
+from tests.interpreters import Python
+from tests.servers import KEEP_ALIVE
 
 pytestmark = pytest.mark.processes
 
@@ -21,8 +21,13 @@ SHOP = Path(__file__).parents[2] / "examples" / "shop"
 
 def start(app: str, listener: socket.socket, log: Path, **environment: str) -> subprocess.Popen[str]:
     """Start a service on a socket that is already open, so that early requests wait for it."""
-    return subprocess.Popen(
-        [sys.executable, "-m", "uvicorn", "--fd", str(listener.fileno()), KEEP_ALIVE["uvicorn"], f"{app}:app"],
+    return Python(
+        "-m",
+        "uvicorn",
+        "--fd",
+        str(listener.fileno()),
+        KEEP_ALIVE["uvicorn"],
+        f"{app}:app",
         cwd=SHOP,
         env={**os.environ, "LOG": str(log), **environment},
         pass_fds=[listener.fileno()],

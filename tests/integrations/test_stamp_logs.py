@@ -30,7 +30,7 @@ from flocktime.integrations.logging import (
     stamp_logs,
     structlog_processor,
 )
-from tests.integrations.test_logging import Kept
+from tests.integrations.log_records import Kept
 
 
 @pytest.fixture(autouse=True)

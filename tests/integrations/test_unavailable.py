@@ -20,9 +20,8 @@ from flocktime import Clock, LeaseExpired, NotReady
 from flocktime.integrations import asgi, wsgi
 from flocktime.integrations.headers import HEADER
 from flocktime.integrations.httpx import event_hooks
-from tests.integrations import test_grpc
-from tests.integrations.test_aiohttp import get, served
-from tests.integrations.test_asgi import run
+from tests.integrations import grpc_service
+from tests.integrations.web_calls import get, run, served
 
 Serve = Callable[[Any], tuple[str, int]]
 
@@ -93,15 +92,15 @@ def test_aiohttp_answers_with_status_503() -> None:
     assert (response.status, response.headers["retry-after"]) == (503, "1")
 
 
-@pytest.mark.parametrize("serve_calls", [test_grpc.served, test_grpc.async_served])
-@pytest.mark.parametrize("kind", test_grpc.KINDS)
+@pytest.mark.parametrize("serve_calls", [grpc_service.served, grpc_service.async_served])
+@pytest.mark.parametrize("kind", grpc_service.KINDS)
 def test_grpc_answers_unavailable(kind: str, serve_calls: Any, caplog: pytest.LogCaptureFixture) -> None:
     """The same with gRPC, for calls of all kinds, with threads and with asyncio. A client may repeat them."""
     outage = Outage()
 
     def call(address: str) -> None:
         with grpc.insecure_channel(address) as channel:
-            list(getattr(channel, kind)(test_grpc.METHOD + kind)(test_grpc.request(kind, b"a")))
+            list(getattr(channel, kind)(grpc_service.METHOD + kind)(grpc_service.request(kind, b"a")))
 
     with serve_calls(Clock(source=outage)) as server:
         outage.error = LeaseExpired("its renewal is late")

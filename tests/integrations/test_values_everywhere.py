@@ -7,8 +7,6 @@ import json
 import logging
 import pickle
 import pickletools
-import subprocess
-import sys
 from collections.abc import Callable
 from dataclasses import asdict, dataclass
 from logging.handlers import SocketHandler
@@ -40,7 +38,7 @@ from flocktime.integrations.logging._records import stamp
 from flocktime.integrations.psycopg import register
 from flocktime.integrations.requests import mount
 from flocktime.integrations.sqlalchemy import TimestampType
-from tests.support import environment
+from tests.interpreters import run_python
 
 TS = Timestamp(1_795_400_000_123_456, 3, node=0x2A, epoch=1)
 TEXT = str(TS)
@@ -138,9 +136,7 @@ from fastapi.encoders import jsonable_encoder
 from flocktime import Timestamp
 print(jsonable_encoder({{"at": [Timestamp(5)]}}))
 """
-    run = subprocess.run(
-        [sys.executable, "-P", "-c", program], env=environment(), capture_output=True, text=True, timeout=60
-    )
+    run = run_python("-P", "-c", program, check=False)
     assert (run.stdout, run.stderr) == (f"{{'at': ['{Timestamp(5)}']}}\n", "")
 
 

@@ -4,10 +4,10 @@ from __future__ import annotations
 
 import json
 import subprocess
-import threading
 from base64 import urlsafe_b64encode
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
+from functools import partial
 from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import uuid4
@@ -15,6 +15,7 @@ from uuid import uuid4
 from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
+from tests import waiting
 from tests.addresses import free_port
 
 SETTINGS = """\
@@ -52,15 +53,8 @@ log.retention.check.interval.ms=500
 """
 
 
-def until(condition: Callable[[], object], why: Callable[[], object] = str) -> None:
-    """Wait for a condition; fails after ten minutes, because other programs may slow this machine down."""
-    pause = threading.Event()
-    for _ in range(6000):
-        with suppress(KafkaException):  # a broker may start, or lead a partition or group no more
-            if condition():
-                return
-        pause.wait(0.1)
-    raise AssertionError(f"the condition was not fulfilled: {why()}")
+#: A broker may be starting, or may no longer lead a partition or group.
+until = partial(waiting.until, pause_s=0.1, ignoring=[KafkaException])
 
 
 class Event(NamedTuple):

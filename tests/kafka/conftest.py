@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import json
 import os
+import re
 import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from pathlib import Path
@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.support import environment
+from tests.interpreters import Python
 
 if TYPE_CHECKING:
     from tests.kafka.broker import Broker
@@ -43,11 +43,31 @@ def start(tmp_path: Path) -> Iterator[Callable[..., Job]]:
     def start(settings: Settings, module: str = "job") -> Job:
         output = tmp_path / f"job{len(jobs)}"
         with output.open("w") as file:
-            command = [sys.executable, "-P", "-m", f"tests.kafka.{module}", json.dumps(asdict(settings))]
-            jobs.append(subprocess.Popen(command, env=environment(), stdout=file, stderr=file))
+            command = ["-P", "-m", f"tests.kafka.{module}", json.dumps(asdict(settings))]
+            jobs.append(Python(*command, stdout=file, stderr=file))
         return jobs[-1], output.read_text
 
     yield start
     for job in jobs:
         job.kill()
         job.wait()
+
+
+@pytest.fixture
+def settings(broker: Broker, postgres: str, request: pytest.FixtureRequest) -> Settings:
+    """A topic, table and group with the name of the test."""
+    import psycopg
+
+    from tests.kafka.job import TABLE, Settings
+
+    name = re.sub(r"\W+", "_", request.node.name.removeprefix("test_")).strip("_")
+    config = {
+        "bootstrap.servers": broker.address,
+        "group.id": name,
+        "session.timeout.ms": 3000,
+        "heartbeat.interval.ms": 500,
+    }
+    found = Settings(f"host={postgres} user=postgres", name, name, config | {"group.instance.id": "one"})
+    with psycopg.connect(found.database, autocommit=True) as database:
+        database.execute(TABLE.format(name))
+    return found

@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import signal
 import subprocess
-import sys
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import suppress
@@ -15,9 +14,9 @@ import pytest
 
 from flocktime import Timestamp
 from tests.docs.pages import source
+from tests.interpreters import Python, environment, run_python
 from tests.kafka.broker import Broker, Event, until
-from tests.kafka.test_kafka import HOUR, now
-from tests.support import environment
+from tests.kafka.jobs import HOUR, now
 
 pytestmark = pytest.mark.processes
 
@@ -76,7 +75,7 @@ def test_the_program_with_a_database(
     expected: dict[tuple[str, int], int] = defaultdict(int)
 
     def start() -> None:
-        processes.append(subprocess.Popen([sys.executable, "-P", program], env=environment()))
+        processes.append(Python("-P", program))
 
     def send(first: int) -> None:
         """Four readings of each pump and minute, whose sum is four times their mean."""
@@ -121,8 +120,8 @@ def test_the_program_with_a_database(
 def test_the_first_example(broker: Broker, tmp_path: Path, processes: list[subprocess.Popen[bytes]]) -> None:
     """With default topic settings, the counts appear as early results, and later messages make them final."""
     changes = [("localhost:9092", broker.address), ('"readings"', '"readings-counts"')]
-    send = [sys.executable, "-P", "-c", source("../examples/kafka/README.md", "producer.produce", *changes)]
-    count = [sys.executable, "-P", "-c", source("guide/kafka.md", '"group.id": "counts"', *changes)]
+    send = ["-P", "-c", source("../examples/kafka/README.md", "producer.produce", *changes)]
+    count = ["-P", "-c", source("guide/kafka.md", '"group.id": "counts"', *changes)]
     output = tmp_path / "output"
 
     def has_counted(kind: str) -> bool:
@@ -131,11 +130,11 @@ def test_the_first_example(broker: Broker, tmp_path: Path, processes: list[subpr
         return sum({(start, pump): int(n) for start, pump, n, _ in lines}.values()) == 3
 
     broker.create("readings-counts", 3)
-    subprocess.run(send, env=environment(), check=True)
+    run_python(*send)
     with output.open("w") as file:
-        processes.append(subprocess.Popen(count, env=environment(), stdout=file))
+        processes.append(Python(*count, stdout=file))
     until(lambda: has_counted("early"), output.read_text)
-    subprocess.run(send, env=environment(), check=True)
+    run_python(*send)
     until(lambda: has_counted("on-time"), output.read_text)
 
 
@@ -150,8 +149,8 @@ def collector(broker, database, tmp_path, processes):
     def start(topic):
         group = '"paths"', f'"{topic}", "group.instance.id": "only"'
         changes = ("localhost:9092", broker.address), ('"events"', f'"{topic}"'), group
-        command = [sys.executable, "-c", source("guide/kafka.md", "# kafka_collector.py", *changes)]
-        processes.append(subprocess.Popen(command, env=environment(DATABASE_URL=database), cwd=tmp_path))
+        command = ["-c", source("guide/kafka.md", "# kafka_collector.py", *changes)]
+        processes.append(Python(*command, env=environment(DATABASE_URL=database), cwd=tmp_path))
         return processes[-1]
 
     return start
@@ -169,7 +168,7 @@ def test_the_pipeline_stores_the_paths_of_an_idle_topic(broker, database, collec
     script = source("guide/kafka.md", "# kafka_service.py", *changes)
     script += "producer.list_topics('orders')\n"  # A slow connection must not make the events late.
     script += "for step in ('placed', 'paid'): record(7, step); record(8, step)"
-    subprocess.run([sys.executable, "-P", "-c", script], env=environment(), check=True)
+    run_python("-P", "-c", script)
     wait_for_paths(database, collector("orders"), [(order, "early", ["placed", "paid"]) for order in "78"])
     assert dict(select(database, "SELECT key, partition FROM kafka_paths")) == {"7": 3, "8": 3}
     # Three partitions have never had a message, and are healthy. The fifth partition does not exist.

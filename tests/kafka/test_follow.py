@@ -18,7 +18,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream.kafka import results
 from tests.kafka.broker import Broker, Event, until
-from tests.kafka.test_kafka import HOUR, now
+from tests.kafka.jobs import HOUR, now
 
 pytestmark = pytest.mark.processes
 

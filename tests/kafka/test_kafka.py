@@ -4,18 +4,13 @@ from __future__ import annotations
 
 import json
 import os
-import re
 import signal
-import time
-from collections import defaultdict
 from collections.abc import Callable
 from dataclasses import replace
 from pathlib import Path
 from random import Random
 from typing import Any
 
-import duckdb
-import pandas as pd
 import psycopg
 import pytest
 from confluent_kafka import ConsumerGroupTopicPartitions, Producer, TopicPartition
@@ -28,53 +23,9 @@ from flocktime.stream.kafka import results
 from tests.kafka.broker import Broker, Event, started, until
 from tests.kafka.conftest import Job
 from tests.kafka.job import TABLE, Settings
+from tests.kafka.jobs import HOUR, Start, a_log, now, rows, truth, visits
 
 pytestmark = pytest.mark.processes
-
-Start = Callable[[Settings], Job]
-Rows = dict[tuple[str, int, int], tuple[int, int]]
-HOUR = 3_600_000
-
-
-@pytest.fixture
-def settings(broker: Broker, postgres: str, request: pytest.FixtureRequest) -> Settings:
-    """A topic, table and group with the name of the test."""
-    name = re.sub(r"\W+", "_", request.node.name.removeprefix("test_")).strip("_")
-    config = {
-        "bootstrap.servers": broker.address,
-        "group.id": name,
-        "session.timeout.ms": 3000,
-        "heartbeat.interval.ms": 500,
-    }
-    found = Settings(f"host={postgres} user=postgres", name, name, config | {"group.instance.id": "one"})
-    with psycopg.connect(found.database, autocommit=True) as database:
-        database.execute(TABLE.format(name))
-    return found
-
-
-def rows(settings: Settings) -> Rows:
-    """The table of a job."""
-    with psycopg.connect(settings.database) as database:
-        found = database.execute(f"SELECT key, start, partition, n, total FROM {settings.table}").fetchall()
-    return {(key, start, partition): (n, total) for key, start, partition, n, total in found}
-
-
-def truth(settings: Settings, events: list[Event]) -> Rows:
-    """What ``query.sql()`` finds in the log of each partition. For sessions, the closed windows of ``query.run()``."""
-    logs, clocks, found = defaultdict(list), defaultdict[int, int](int), Rows()
-    for partition, record, ms in events:
-        clocks[partition] = max(clocks[partition], ms)
-        logs[partition].append({**record, "received": clocks[partition]})
-    for partition, log in logs.items():
-        if settings.gap:
-            for pane in settings.query("received").run(log, aside=lambda _: None):
-                if pane.end + settings.max_delay * 1000 <= clocks[partition]:
-                    found[pane.key, pane.start, partition] = pane.value["n"], pane.value["total"]
-            continue
-        records = pd.DataFrame(log)  # noqa: F841  # the statement names it
-        for key, start, n, total in duckdb.sql(settings.query("received").sql()).fetchall():
-            found[key, start, partition] = n, int(total)
-    return found
 
 
 def await_truth(settings: Settings, events: list[Event], is_ready: Callable[[], bool] = lambda: True) -> None:
@@ -90,28 +41,6 @@ def await_truth(settings: Settings, events: list[Event], is_ready: Callable[[], 
         )
 
     until(lambda: is_ready() and rows(settings) == expected, differences)
-
-
-def a_log(count: int, ms: int, partitions: int = 1, every: int = 500) -> list[Event]:
-    """Events of three keys, which arrive when they happen."""
-    return [
-        Event(i % partitions, {"key": f"k{i % 3}", "at": ms + i * every, "value": i}, ms + i * every)
-        for i in range(count)
-    ]
-
-
-def visits(count: int, ms: int, partitions: int = 1) -> list[Event]:
-    """Events every 100 ms. Each of seven keys is active for 7 s and then replaced, so that sessions always overlap."""
-    events = []
-    for i in range(count):
-        slot, at = i % 7, ms + i * 100
-        visit = (i + 10 * slot) // 70
-        events.append(Event(slot % partitions, {"key": f"k{slot}-{visit % 2}", "at": at, "value": i}, at))
-    return events
-
-
-def now() -> int:
-    return int(time.time() * 1000)
 
 
 def test_old_timestamps_and_pauses(broker: Broker, settings: Settings, start: Start) -> None:

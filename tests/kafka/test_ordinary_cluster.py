@@ -10,10 +10,6 @@ import re
 import signal
 import threading
 import time
-from collections.abc import Callable, Iterator
-from concurrent.futures import Future, ThreadPoolExecutor
-from contextlib import contextmanager
-from dataclasses import dataclass, field
 from typing import Any
 
 import pytest
@@ -24,60 +20,17 @@ from confluent_kafka.serialization import MessageField, SerializationContext
 
 import flocktime.stream as fs
 from flocktime.stream._table.progress import Progress
-from flocktime.stream.kafka import MessageAside, RecordsDeleted, results
+from flocktime.stream.kafka import RecordsDeleted, results
 from tests.docs.pages import source
 from tests.kafka.broker import Broker, Event, until
 from tests.kafka.job import Settings
-from tests.kafka.test_kafka import HOUR, Start, a_log, now, settings, truth  # noqa: F401
-
-# ruff: noqa: F811  # the fixture is imported
+from tests.kafka.jobs import HOUR, Start, a_log, now, positions, running, truth
 
 pytestmark = pytest.mark.processes
 
 RECIPES = "../examples/kafka/README.md"
 
 DAY = 24 * HOUR
-
-
-@dataclass
-class Member:
-    """What a loop in a thread has received."""
-
-    table: dict[Any, Any] = field(default_factory=dict)
-    asides: list[MessageAside] = field(default_factory=list)
-    loop: Future[None] = field(default_factory=Future)
-
-    def has(self, expected: dict[Any, Any]) -> bool:
-        assert not self.loop.done(), self.loop.exception()
-        return self.table == expected
-
-
-@contextmanager
-def running(
-    settings: Settings, query: Any = None, sink: Callable[[list[Any]], object] = len, **options: Any
-) -> Iterator[Member]:
-    """A loop in a thread, which is stopped at the end."""
-    member, stop = Member(), threading.Event()
-    config = {name: value for name, value in settings.config.items() if name != "group.instance.id"}
-
-    def loop() -> None:
-        steps = results(
-            query or settings.query(), config, settings.topic, aside=member.asides.append, stop=stop, **options
-        )
-        for partition, panes in steps:
-            sink(panes)
-            member.table |= {(pane.key, pane.start, partition): tuple(pane.value.values()) for pane in panes}
-
-    with ThreadPoolExecutor(1) as thread:
-        member.loop = thread.submit(loop)
-        try:
-            yield member
-        finally:
-            stop.set()
-
-
-def positions(broker: Broker, settings: Settings) -> list[int]:
-    return broker.positions(settings.topic, settings.config["group.id"])
 
 
 def members(broker: Broker, settings: Settings) -> int:

@@ -13,13 +13,10 @@ import pytest
 
 from tests.causal_histories import history
 from tests.kafka.broker import Event, until
+from tests.kafka.jobs import HOUR, now, positions, rows, running, truth, visits
 from tests.kafka.paths_job import final, paths
-from tests.kafka.test_kafka import HOUR, now, rows, settings, truth, visits  # noqa: F401
-from tests.kafka.test_ordinary_cluster import positions, running
 from tests.redis_streams.collecting import Collector
 from tests.redis_streams.server import PROGRAM, Server
-
-# ruff: noqa: F811  # the fixture is imported
 
 pytestmark = pytest.mark.processes
 

@@ -10,10 +10,7 @@ from flocktime import Clock, Timestamp
 from flocktime.integrations.prometheus import FlocktimeCollector
 from flocktime.stream.kafka import results
 from tests.kafka.broker import Event, until
-from tests.kafka.test_kafka import HOUR, now, settings  # noqa: F401
-from tests.kafka.test_ordinary_cluster import positions, running
-
-# ruff: noqa: F811  # the fixture is imported
+from tests.kafka.jobs import HOUR, now, positions, running
 
 pytestmark = pytest.mark.processes
 

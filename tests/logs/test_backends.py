@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 from flocktime import Timestamp
 from flocktime._logs.places import NO_KEY, START, Place, is_traceback, timestamps_in
 from tests.parity.backends import core, fallback
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 STAMPS = [form(Timestamp(NOW_US + us, node=7)) for us in (1, 2) for form in (str, Timestamp.to_hex)]
 PARTS = [

@@ -2,7 +2,7 @@
 
 import pytest
 
-from tests.logs.test_time_format import TICKS, at, stamped, steps
+from tests.logs.samples import TICKS, at, stamped, steps
 
 
 @pytest.mark.parametrize(

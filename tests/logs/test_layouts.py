@@ -11,8 +11,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from flocktime import Timestamp
-from tests.logs.test_merge import text_of
-from tests.logs.test_ordinary_times import TRACEBACK, at_s, ordinary
+from tests.logs.samples import TRACEBACK, at_s, ordinary, text_of
 
 
 def iso(seconds):

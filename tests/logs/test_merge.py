@@ -17,7 +17,7 @@ import pytest
 from flocktime import Timestamp
 from flocktime._logs import files
 from flocktime.cli.main import main
-from tests.support import NOW_US
+from tests.logs.samples import at_us, text_of
 
 Merge = Callable[..., tuple[int, bytes, str]]
 
@@ -53,14 +53,6 @@ WRAPPERS: dict[str, Callable[[str, str], str]] = {
     "journal as json": lambda source, line: json.dumps({"__CURSOR": "s=1", "_PID": source, "MESSAGE": line}),
 }
 WITH_SOURCES = ["compose", "kubectl", "kubectl with times", "journal", "journal with iso", "journal as json"]
-
-
-def at_us(offset_us: int) -> Timestamp:
-    return Timestamp(NOW_US + offset_us, node=0xABC)
-
-
-def text_of(lines: list[str]) -> bytes:
-    return "".join(f"{line}\n" for line in lines).encode()
 
 
 def record(form: str, number: int, draw: random.Random, as_text: Callable[[Timestamp], str] = str) -> list[str]:

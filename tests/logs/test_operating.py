@@ -15,8 +15,7 @@ from flocktime._logs import files
 from flocktime.cli.merge.options import zone_rule
 from flocktime.cli.merge.time_range import instant, time_range
 from flocktime.integrations.headers import extract
-from tests.logs.test_merge import text_of
-from tests.logs.test_ordinary_times import TRACEBACK, at_s
+from tests.logs.samples import TRACEBACK, at_s, text_of
 
 ERROR = [f"{at_s(5)} ERROR", *TRACEBACK]
 LOG = [f"{at_s(0)} first", *ERROR, f"{at_s(9)} last"]

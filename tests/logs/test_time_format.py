@@ -3,27 +3,12 @@
 import io
 import re
 import sys
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import timedelta, timezone
 from pathlib import Path
 
 import pytest
 
-START = datetime(2025, 12, 31, 23, 52, tzinfo=UTC)
-
-
-def at(step):
-    return START + timedelta(minutes=2 * step)
-
-
-def stamped(step):
-    return f"00000_{at(step):%Y-%m-%dT%H:%M:%S.%f}Z_0000_eb8c49386e19 ~{step}"
-
-
-def steps(output):
-    return [int(line.split(b"~")[1]) for line in output.splitlines() if b"~" in line]
-
-
-TICKS = [stamped(step) for step in range(0, 9, 2)]
+from tests.logs.samples import START, TICKS, at, stamped, steps
 
 
 @pytest.mark.parametrize("is_newest_first", [False, True])

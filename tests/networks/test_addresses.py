@@ -3,7 +3,7 @@
 import pytest
 
 from tests.networks.hosts import names
-from tests.unit.flocks import until
+from tests.waiting import until
 
 
 def warning_with(host, words):

@@ -6,7 +6,8 @@ import pytest
 
 from tests.networks.hosts import names
 from tests.processes.children import forked
-from tests.unit.flocks import status_with, until
+from tests.unit.flocks import status_with
+from tests.waiting import until
 
 
 def addresses(status):

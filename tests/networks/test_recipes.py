@@ -1,7 +1,7 @@
 """The lists of peers that the deployment page recommends."""
 
 from tests.networks.hosts import names
-from tests.unit.flocks import until
+from tests.waiting import until
 
 
 def test_containers_that_list_the_other_hosts(network):

@@ -4,13 +4,12 @@ from __future__ import annotations
 
 import sqlite3
 import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from random import Random
 
-from tests.support import environment
+from tests.interpreters import Python
 
 #: The recipes create this table too, but a test reads it from the start.
 TABLES = ("effects (text TEXT)", "parked (text TEXT, missing TEXT)")
@@ -33,13 +32,14 @@ class Billing:
     @contextmanager
     def instance(self) -> Iterator[subprocess.Popen[bytes]]:
         """Run the consumer, and kill it afterwards."""
-        with (self._folder / "log").open("a") as log:
-            command = [sys.executable, "-P", "billing.py"]
-            with subprocess.Popen(command, cwd=self._folder, env=environment(), stderr=log) as process:
-                try:
-                    yield process
-                finally:
-                    process.kill()
+        with (
+            (self._folder / "log").open("a") as log,
+            Python("-P", "billing.py", cwd=self._folder, stderr=log) as process,
+        ):
+            try:
+                yield process
+            finally:
+                process.kill()
 
     def log(self) -> str:
         return (self._folder / "log").read_text()

@@ -13,35 +13,14 @@ import pytest
 from flocktime.order import (
     CausalBuffer,
     CausalBufferFull,
-    Delivery,
     InvalidVersionVector,
     VersionVector,
     causal_buffer,
     progress,
 )
 from tests.buffers import TIMEOUT_S, Running
-from tests.support import count_steps
-
-
-def past(**positions: int) -> VersionVector:
-    return VersionVector(positions)
-
-
-def take(buffer: CausalBuffer, now: float = 0.0) -> Delivery:
-    """The next delivery, which must exist."""
-    delivery = buffer.pop(now)
-    assert delivery is not None
-    return delivery
-
-
-def handle_all(buffer: CausalBuffer, now: float = 0.0) -> list[Any]:
-    """Pop and apply everything that can go, and return the messages."""
-    handled = []
-    while (delivery := buffer.pop(now)) is not None:
-        handled.append(delivery.message)
-        buffer.done(delivery)
-    return handled
-
+from tests.order.causal_messages import handle_all, past, take
+from tests.tracing import count_steps
 
 # Order.
 

@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from flocktime.order import CausalBuffer, CausalBufferFull, VersionVector, delivery
-from tests.order.test_causal_buffer import handle_all, past, take
+from tests.order.causal_messages import handle_all, past, take
 
 
 def test_a_skipped_message_is_delivered_late_and_once(caplog):

@@ -10,8 +10,7 @@ import pytest
 
 from flocktime.order import CausalBuffer, Delivery, VersionVector
 from flocktime.replay import read_log
-from tests.replay.test_traces import SOUND, path_of
-from tests.support import needs_traces
+from tests.replay.recorded import SOUND, needs_traces, path_of
 
 pytestmark = needs_traces
 

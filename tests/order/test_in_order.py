@@ -11,7 +11,6 @@ from datetime import UTC, datetime, timedelta
 from itertools import count, islice, pairwise
 from queue import SimpleQueue
 from random import Random
-from typing import Any
 
 import pytest
 
@@ -20,32 +19,10 @@ from flocktime.events import ForkedBuffer
 from flocktime.order import FeedFailed, Ordered, Watermark, in_order, merge
 from flocktime.testing import ManualSource, SkewedSource
 from tests.buffers import TIMEOUT_S, Running
-from tests.support import NOW_US, stamp
+from tests.order.live_feed import Live
+from tests.stamps import NOW_US, stamp
 
 Pairs = list[tuple[Timestamp, int]]
-
-
-class Live:
-    """A feed whose events a test sends one by one. ``None`` ends it, and an exception is raised."""
-
-    def __init__(self) -> None:
-        self.sent: SimpleQueue[Any] = SimpleQueue()
-        self.asked = threading.Semaphore(0)
-
-    def __iter__(self) -> Iterator[Any]:
-        while True:
-            self.asked.release()
-            item = self.sent.get(timeout=TIMEOUT_S)
-            if item is None:
-                return
-            if isinstance(item, Exception):
-                raise item
-            yield item
-
-    def wait_until_asked(self, times: int = 1) -> None:
-        """Return when the feed was asked for so many more events."""
-        for _ in range(times):
-            assert self.asked.acquire(timeout=TIMEOUT_S)
 
 
 def numbered(clock: Clock, rng: Random, feeds: int, events: int) -> list[Pairs]:

@@ -13,7 +13,7 @@ from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import Watermark
 from flocktime.order.feeds import Feeds
 from flocktime.testing import ManualSource
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 STEP_S = 0.02
 SHARE = 20

@@ -20,9 +20,9 @@ from flocktime.order import FeedFailed, Watermark, in_order, in_order_async
 from flocktime.order.feeds import Feeds
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S
+from tests.order.live_feed import Live
 from tests.order.oracle import Oracle
-from tests.order.test_in_order import Live
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 
 HOUR = 3600
 

@@ -21,7 +21,7 @@ from hypothesis import strategies as st
 from flocktime.events.waiting import Deadline
 from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector, poll, progress
 from tests.buffers import TIMEOUT_S, Running, together
-from tests.order.test_version_vector import Counted, few_names, holds, small
+from tests.order.causal_messages import Counted, few_names, holds, small
 from tests.processes.children import forked
 
 

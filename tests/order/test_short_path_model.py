@@ -20,7 +20,7 @@ from flocktime import Clock, EventBuffer
 from flocktime.order import feeds, in_order, in_order_async
 from flocktime.order.merge import Merge
 from flocktime.testing import ManualSource
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 QUERY = fs.Stream().window(fs.Tumbling(0.25)).agg(events=fs.collect(lambda event: event))
 #: All times are multiples of this unit. Each clock adds its own index, so no two clocks ever read the same.

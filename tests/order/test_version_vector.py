@@ -12,27 +12,16 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from flocktime.order import InvalidVersionVector, VersionVector
-from tests.support import vectors
+from tests.order.causal_messages import Counted, holds, small
+from tests.vectors.reading import vectors
 
 ROWS = vectors("version_vectors.json")
 LAST = 2**63 - 1
 
-few_names = st.sampled_from(["a", "a#1", "a#2", "b", "b#1"])
-small = st.dictionaries(few_names, st.integers(1, 4)).map(VersionVector)
 any_name = st.text(st.characters(exclude_categories=["Cs"]), min_size=1, max_size=32).filter(
     lambda name: name[0] != "#"
 )
 any_vector = st.dictionaries(any_name, st.integers(1, LAST), max_size=10).map(VersionVector)
-
-
-def holds(vector: VersionVector) -> set[tuple[str, int]]:
-    """All messages that a vector covers, if messages 1 to 4 exist in each of two lanes of the logs a and b."""
-    return {
-        (lane, number)
-        for lane in ("a#1", "a#2", "b#1", "b#2")
-        for number in range(1, 5)
-        if number <= max(vector.get(lane, 0), vector.get(lane[0], 0))
-    }
 
 
 @pytest.mark.parametrize("row", ROWS, ids=lambda row: row["name"])
@@ -97,22 +86,6 @@ def test_a_log_covers_its_lanes() -> None:
     assert lane | log == log
     assert not VersionVector({"a#1": 6}) <= log
     assert not VersionVector({"ab#1": 5}) <= log
-
-
-class Counted(str):
-    """A name that counts how often any of them is compared or examined."""
-
-    __slots__ = ()
-    steps = 0
-    __hash__ = str.__hash__
-
-    def __eq__(self, other: object) -> bool:
-        Counted.steps += 1
-        return str.__eq__(self, other)
-
-    def partition(self, separator: str) -> Any:  # type: ignore[override]
-        Counted.steps += 1
-        return str.partition(self, separator)
 
 
 def test_covered_lanes_are_found_in_one_pass() -> None:

@@ -6,8 +6,6 @@ import asyncio
 import copy
 import json
 import pickle
-import subprocess
-import sys
 import unittest
 from datetime import timedelta
 from functools import partial
@@ -31,7 +29,6 @@ from tests.docs.pages import source
 from tests.orms import django_project
 from tests.orms.django_project import routed
 from tests.orms.sites import exchange
-from tests.support import environment
 
 # isort: split
 from django_filters.rest_framework import DjangoFilterBackend
@@ -39,6 +36,7 @@ from drf_spectacular.generators import SchemaGenerator
 from rest_framework import generics, serializers
 
 from flocktime.integrations.replication.django import ReplicatedModel, apply, changes, cursor
+from tests.interpreters import run_python
 from tests.orms.models import Clocked, Note
 
 clock = Clock()
@@ -338,9 +336,7 @@ def test_migrations(new_database, engine_name, tmp_path) -> None:
 
     def migrate(model, then):
         (app / "models.py").write_text(model)
-        command = [sys.executable, "-c", MIGRATE, database, then]
-        done = subprocess.run(command, cwd=tmp_path, env=environment(), capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
+        run_python("-c", MIGRATE, database, then, cwd=tmp_path)
 
     migrate(MODEL.format(base="models.Model", field=""), OLD_ROWS)
     model = MODEL.format(base="ReplicatedModel", field="changed = TimestampField(auto_now=sync_clock, null=True)")

@@ -3,14 +3,12 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 
 import pytest
 
 from tests.docs.pages import source
+from tests.interpreters import run_python
 from tests.orms import django_project
-from tests.support import environment
 
 MODELS = """
 from django.contrib.auth.models import AbstractUser
@@ -73,9 +71,7 @@ def test_links_and_users_survive(new_database, engine_name, tmp_path):
     def migrate(base, link="", then="", *, by_column=False):
         through = "through='BookGenre'" if link else ""
         (app / "models.py").write_text(MODELS.format(base=base, by_column=by_column, through=through) + link)
-        command = [sys.executable, "-c", MIGRATE, database, then]
-        done = subprocess.run(command, cwd=tmp_path, env=environment(), capture_output=True, text=True, check=False)
-        assert done.returncode == 0, done.stderr
+        run_python("-c", MIGRATE, database, then, cwd=tmp_path)
 
     link = source("guide/replication.md", "class BookGenre(models.Model)")
     migrate("models.Model", then=OLD_ROWS)

@@ -12,7 +12,7 @@ import pytest
 import sqlalchemy as sa
 
 from tests.orms.sites import SITES, back_up, exchange
-from tests.support import ROOT
+from tests.repository import ROOT
 
 #: What a program retries: deadlocks, a locked SQLite file, and a key that another writer has just inserted.
 RETRIED = (sa.exc.OperationalError, sa.exc.IntegrityError, django.db.OperationalError, django.db.IntegrityError)

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
-import sys
 from concurrent.futures import ThreadPoolExecutor
 from datetime import UTC, datetime, timedelta
 from uuid import UUID, uuid4
@@ -31,9 +29,9 @@ from flocktime.integrations.replication.sqlalchemy import Replicated, apply, cha
 from flocktime.integrations.sqlalchemy import NowAfter, TimestampType, fill_timestamps
 from flocktime.testing import SkewedSource
 from tests.docs.pages import source
+from tests.interpreters import run_python
 from tests.orms.sites import exchange
 from tests.orms.tables import Clocked, Note
-from tests.support import environment
 
 
 def _set_attribute(session):
@@ -435,12 +433,10 @@ def test_alembic(new_database, engine_name, tmp_path) -> None:
     column = "changed: Mapped[Timestamp | None] = mapped_column(TimestampType, onupdate=NowAfter(sync_clock))"
     models = [MODEL.format(bases="Base", column=""), MODEL.format(bases="Replicated, Base", column=column)]
     command = [
-        sys.executable,
         "-c",
         MIGRATE,
         str(new_database(engine_name)),
         *models,
         source("guide/databases.md", "op.get_bind()"),
     ]
-    done = subprocess.run(command, cwd=tmp_path, env=environment(), capture_output=True, text=True, check=False)
-    assert done.returncode == 0, done.stderr
+    run_python(*command, cwd=tmp_path)

@@ -4,7 +4,7 @@ import pytest
 import sqlalchemy as sa
 from sqlalchemy.orm import aliased, mapped_column
 
-from tests.orms.test_sqlalchemy_hiding import ALL, Synced
+from tests.orms.sqlalchemy_music import ALL, Synced
 
 
 @pytest.fixture

@@ -9,7 +9,7 @@ import sqlalchemy as sa
 from sqlalchemy.orm import mapped_column
 
 from flocktime.integrations.replication.sqlalchemy import changes, pull
-from tests.orms.test_sqlalchemy_hiding import ALL, Synced
+from tests.orms.sqlalchemy_music import ALL, Synced
 
 
 class Method(sa.TypeDecorator):

@@ -8,7 +8,7 @@ import pytest
 import sqlalchemy as sa
 from sqlalchemy.orm import Session
 
-from tests.orms.test_sqlalchemy_hiding import ALL, declare, fill, ids
+from tests.orms.sqlalchemy_music import ALL, declare, fill, ids
 
 #: Statements that give author 1 a book.
 STATEMENTS = [

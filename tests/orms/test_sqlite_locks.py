@@ -8,9 +8,9 @@ import sqlalchemy as sa
 from django.db import OperationalError, connections, models, transaction
 from sqlalchemy.orm import mapped_column
 
+from tests.orms.django_music import REPLICATED, Album, Artist, Clerk, Click, Hiding, Label, Review
 from tests.orms.django_project import routed
-from tests.orms.test_django_hiding import REPLICATED, Album, Artist, Clerk, Click, Hiding, Label, Review
-from tests.orms.test_sqlalchemy_hiding import Synced, declare, fill
+from tests.orms.sqlalchemy_music import Synced, declare, fill
 
 
 @contextmanager

@@ -13,7 +13,8 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 
 from tests.parity.backends import BACKENDS, core, fallback, on_both, outcome, plain, same
 from tests.property import bad_inputs
-from tests.support import MAX_EPOCH, MAX_PHYSICAL, NOW_US, all_policies, in_seconds
+from tests.stamps import MAX_EPOCH, MAX_PHYSICAL, NOW_US
+from tests.vectors.reading import all_policies, in_seconds
 
 POLICY = ["reject", "adopt", "ignore", "clamp"]
 Fields = tuple[int, int, int, int]  # physical_us, logical, node, epoch

@@ -15,7 +15,7 @@ from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, ru
 from flocktime.events import EventBuffer
 from tests.parity.backends import BACKENDS, core, fallback, same
 from tests.property import bad_inputs
-from tests.support import MAX_NODE, NOW_US
+from tests.stamps import MAX_NODE, NOW_US
 
 Fields = tuple[int, int, int, int]  # physical_us, logical, node, epoch
 

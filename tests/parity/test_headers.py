@@ -17,7 +17,7 @@ from flocktime.integrations._shared import receiving
 from flocktime.integrations.headers import counters, extract, inject
 from flocktime.testing import ManualSource
 from tests.parity.backends import core, fallback, outcome
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 pytestmark = pytest.mark.skipif(BACKEND == "pure", reason="the pure-Python backend has no shortcuts")
 

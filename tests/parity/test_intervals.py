@@ -8,7 +8,7 @@ from typing import Any
 
 from tests.clockbound_pages import page
 from tests.parity.backends import BACKENDS, on_both, plain
-from tests.support import MAX_PHYSICAL, NOW_US
+from tests.stamps import MAX_PHYSICAL, NOW_US
 
 
 def _interval(clock: Any) -> Any:

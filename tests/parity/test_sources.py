@@ -11,7 +11,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from tests.parity.backends import BACKENDS, on_both, same
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 MOST_US = 9_223_372_036_854_775
 MOVES = st.lists(

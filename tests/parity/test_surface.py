@@ -7,8 +7,8 @@ from typing import Any
 
 import pytest
 
+from tests.backends import FORMER_NAMES
 from tests.parity.backends import BACKENDS, CLASSES, core, fallback, on_both
-from tests.support import FORMER_NAMES
 
 #: Special methods that users rely on.
 PROTOCOLS = {

@@ -16,7 +16,7 @@ from hypothesis import strategies as st
 import flocktime
 from tests.parity.backends import BACKENDS, core, fallback, on_both, plain
 from tests.property import bad_inputs
-from tests.support import decode, vectors
+from tests.vectors.reading import decode, vectors
 
 INTEGERS = st.one_of(
     st.integers(0, 2**128 - 1),

@@ -14,7 +14,8 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import ROOT, environment
+from tests.interpreters import environment
+from tests.repository import ROOT
 
 EXAMPLES = ROOT / "examples" / "polyglot"
 #: The longest command is a build with an empty cache, which takes under a minute on an idle machine.

@@ -7,7 +7,7 @@ import re
 import pytest
 
 from tests.polyglot.programs import EXAMPLES, run
-from tests.support import ROOT
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.processes
 

@@ -17,7 +17,7 @@ from flocktime.events import BufferEmpty, BufferFull, ForkedBuffer
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending
 from tests.processes.children import forked
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
 

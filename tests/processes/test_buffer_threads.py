@@ -14,7 +14,7 @@ from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.events import BufferClosed, BufferEmpty, BufferFull
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, changed, is_ascending, together
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 pytestmark = pytest.mark.processes
 

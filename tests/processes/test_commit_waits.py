@@ -13,7 +13,7 @@ import pytest
 from flocktime import Clock, WaitTimeout
 from flocktime.testing import SkewedSource
 from tests.processes.children import forked
-from tests.support import stamp
+from tests.stamps import stamp
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
 

@@ -11,8 +11,9 @@ import pytest
 from flocktime import Flock
 from flocktime.flock import new_key
 from flocktime.testing import SkewedSource
-from tests.support import needs_compiled_backend
-from tests.unit.flocks import introduce, until
+from tests.backends import needs_compiled_backend
+from tests.unit.flocks import introduce
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 

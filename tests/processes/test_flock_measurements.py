@@ -10,6 +10,7 @@ from dataclasses import replace
 
 import pytest
 
+from tests.backends import needs_compiled_backend
 from tests.campaigns.flock.namespaces import available
 from tests.campaigns.flock.rows.chrony import PROGRAMS, chrony
 from tests.campaigns.flock.rows.cost import PEERS, cost
@@ -23,7 +24,6 @@ from tests.campaigns.flock.rows.skew import busy, headers, loopback, relayed
 from tests.campaigns.flock.rows.transit import transit
 from tests.campaigns.flock.rows.upgrade import upgrade
 from tests.processes.limits import STRICT, assert_limits, options_for
-from tests.support import needs_compiled_backend
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 

@@ -4,8 +4,6 @@ from __future__ import annotations
 
 import http.client
 import socket
-import subprocess
-import sys
 import threading
 import time
 from collections.abc import Iterator
@@ -14,7 +12,8 @@ from contextlib import contextmanager
 import pytest
 
 from flocktime import Timestamp
-from tests.support import ROOT, environment
+from tests.interpreters import Python, environment
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.processes
 
@@ -29,10 +28,10 @@ def _served(**changes: str) -> Iterator[tuple[str, int]]:
     """Run gunicorn with four workers. The test opens the listening socket, so connections wait until the workers are ready."""
     with socket.create_server(("127.0.0.1", 0), backlog=256) as listener:
         command = [
-            sys.executable, "-m", "gunicorn", "--preload", "--config=python:tests.processes.gunicorn_settings",
+            "-m", "gunicorn", "--preload", "--config=python:tests.processes.gunicorn_settings",
             f"--bind=fd://{listener.fileno()}", "tests.processes.app:application",
         ]  # fmt: skip
-        server = subprocess.Popen(command, cwd=ROOT, pass_fds=[listener.fileno()], env=environment(**changes))
+        server = Python(*command, cwd=ROOT, pass_fds=[listener.fileno()], env=environment(**changes))
         try:
             yield listener.getsockname()
         finally:

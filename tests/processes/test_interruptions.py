@@ -14,7 +14,7 @@ import pytest
 from flocktime import Clock, Timestamp
 from flocktime.testing import ManualSource
 from tests.processes.children import forked, interrupt
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
 

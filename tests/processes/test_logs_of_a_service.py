@@ -7,8 +7,8 @@ import sys
 
 import pytest
 
+from tests.backends import needs_compiled_backend
 from tests.processes.limits import assert_limits
-from tests.support import needs_compiled_backend
 
 pytestmark = [
     pytest.mark.processes,

@@ -2,15 +2,13 @@
 
 from __future__ import annotations
 
-import subprocess
-import sys
 from importlib import metadata
 from pathlib import Path
 
 import pytest
 
 import flocktime
-from tests.support import environment
+from tests.interpreters import environment, run_python
 
 pytestmark = pytest.mark.processes
 
@@ -32,7 +30,6 @@ def test_a_project_gets_the_fixtures(tmp_path: Path) -> None:
     """The plugin provides its fixtures to the tests of a project, with descriptions."""
     (tmp_path / "test_project.py").write_text(SUITE, encoding="utf-8")
     command = [
-        sys.executable,
         "-m",
         "pytest",
         "-p",
@@ -42,23 +39,21 @@ def test_a_project_gets_the_fixtures(tmp_path: Path) -> None:
         "--rootdir",
         ".",
     ]
-    finished = subprocess.run(
-        [*command, "--fixtures", "-q"],
+    finished = run_python(
+        *command,
+        "--fixtures",
+        "-q",
         cwd=tmp_path,
         env=environment(PYTEST_DISABLE_PLUGIN_AUTOLOAD="1"),
-        capture_output=True,
-        text=True,
         check=False,
     )
     for name, says in (("manual_source", "stands still at 2026-01-01"), ("manual_clock", "It has node id 1")):
         assert name in finished.stdout
         assert says in finished.stdout
-    finished = subprocess.run(
-        command,
+    finished = run_python(
+        *command,
         cwd=tmp_path,
         env=environment(PYTEST_DISABLE_PLUGIN_AUTOLOAD="1"),
-        capture_output=True,
-        text=True,
         check=False,
     )
     assert "1 failed, 1 passed" in finished.stdout, finished.stdout + finished.stderr

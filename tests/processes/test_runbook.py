@@ -22,10 +22,12 @@ from flocktime.cli.status import ask
 from flocktime.flock import Flock, FlockStatus, new_key
 from flocktime.flock.problems import problems
 from flocktime.testing import SkewedSource
+from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page.records import memory
-from tests.support import ROOT, environment, needs_compiled_backend
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, introduce, together, until
-from tests.unit.test_flock_reference import HOUR_S, is_right, off_by
+from tests.interpreters import Python, environment
+from tests.repository import ROOT
+from tests.unit.flocks import HOUR_S, ROUND_S, TIMEOUT_S, introduce, is_right, off_by, together
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
@@ -53,9 +55,18 @@ class Member:
     """A service with a flock: see ``flock_member``."""
 
     def __init__(self, name: str, policy: str = "trusting") -> None:
-        command = [sys.executable, "-P", "-m", "tests.processes.flock_member", name, policy]
         env = environment(CLUSTER_KEY=KEY)
-        self.process = subprocess.Popen(command, env=env, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True)
+        self.process = Python(
+            "-P",
+            "-m",
+            "tests.processes.flock_member",
+            name,
+            policy,
+            env=env,
+            stdin=subprocess.PIPE,
+            stdout=subprocess.PIPE,
+            text=True,
+        )
         started = self._line()
         self.address, self.status_address = str(started["address"]), str(started["status"])
 

@@ -11,7 +11,7 @@ import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime.testing import ManualSource
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 THREADS = 4
 #: How many timestamps each thread issues before they are checked and dropped. A long campaign would fill the memory otherwise.

@@ -1,12 +1,10 @@
 """Signals and greenlets meet threads that wait in compiled code, or on the short path of a merge."""
 
-import subprocess
 import sys
 
 import pytest
 
-from tests.buffers import TIMEOUT_S
-from tests.support import environment
+from tests.interpreters import run_python
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform == "win32", reason="needs the signals of Unix")]
 
@@ -75,22 +73,18 @@ assert [each.event for consumer in consumers for each in consumer.get()] == ["ev
 """
 
 
-def run(program):
-    subprocess.run([sys.executable, "-P", "-c", program], env=environment(), timeout=2 * TIMEOUT_S, check=True)
-
-
 @pytest.mark.parametrize("change", ["buffer.close()", "buffer.push_many(range(4))"])
 def test_a_signal_handler_does_not_delay_other_waiters(change):
     """The woken thread wakes the next thread before it runs the handler."""
-    run(HANDLER_WAITS.format(change=change))
+    run_python("-c", HANDLER_WAITS.format(change=change))
 
 
 def test_a_pending_signal_ends_a_wait():
     """Ctrl-C arrives while the argument is computed, so it cannot interrupt the sleep itself."""
-    run(SIGNAL_BEFORE_THE_CALL)
+    run_python("-c", SIGNAL_BEFORE_THE_CALL)
 
 
 def test_greenlets_that_share_a_merge_sleep():
     """They have the same thread id, and must not keep ending each other's short path."""
     pytest.importorskip("gevent")
-    run(GREENLETS_SHARE_A_MERGE)
+    run_python("-c", GREENLETS_SHARE_A_MERGE)

@@ -10,7 +10,7 @@ from typing import Any
 from uuid import UUID
 
 from flocktime import Clock, ClockError, Timestamp
-from tests.support import HORIZON_US, NOW_US, stamp
+from tests.stamps import HORIZON_US, NOW_US, stamp
 
 #: The exceptions that a call with bad input may raise.
 TYPED = (ClockError, TypeError, ValueError)

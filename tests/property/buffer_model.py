@@ -7,7 +7,7 @@ from typing import Any
 from flocktime import Timestamp
 from flocktime.events import BufferClosed, BufferEmpty, BufferFull, ClockWentBack, LateEvent, MixedTimestamps
 from flocktime.testing import ManualSource
-from tests.support import MAX_LOGICAL, MAX_NODE, stamp
+from tests.stamps import MAX_LOGICAL, MAX_NODE, stamp
 
 Pair = tuple[Timestamp, Any]
 

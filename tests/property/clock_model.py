@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 
 from flocktime import DriftError, EpochError, NodeCollision, Timestamp
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, MAX_EPOCH, stamp
+from tests.stamps import HORIZON_US, MAX_EPOCH, stamp
 
 MINUTE_NS = 60_000_000_000
 COUNTED = (

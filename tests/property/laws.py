@@ -11,7 +11,7 @@ from typing import Protocol
 
 from flocktime import ClockError, DriftError, EpochError, NodeCollision, Timestamp
 from flocktime.testing import ManualSource
-from tests.support import MAX_EPOCH, NOW_US, stamp
+from tests.stamps import MAX_EPOCH, NOW_US, stamp
 
 LIMIT_US = 500_000
 MINUTE_US = 60_000_000

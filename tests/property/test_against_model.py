@@ -14,7 +14,8 @@ from flocktime import Clock, ClockError, Timestamp
 from flocktime.testing import ManualSource
 from flocktime.testing.strategies import timestamps
 from tests.property.clock_model import COUNTED, ModelClock
-from tests.support import MAX_EPOCH, MAX_PHYSICAL, NOW_US, all_policies, in_seconds, stamp
+from tests.stamps import MAX_EPOCH, MAX_PHYSICAL, NOW_US, stamp
+from tests.vectors.reading import all_policies, in_seconds
 
 POLICIES = st.sampled_from([None, "reject", "adopt", "ignore", "clamp"])
 #: A remote timestamp, or its position relative to the clock's state when it arrives.

@@ -10,7 +10,7 @@ from flocktime import Clock, InvalidTimestamp, Timestamp, _backend
 from flocktime.testing import ManualSource
 from tests.property import bad_inputs
 from tests.property.bad_inputs import refused
-from tests.support import NOW_US, snapshot, stamp
+from tests.stamps import NOW_US, snapshot, stamp
 
 #: The numbers of refusals, 100,000 together.
 DECODED, MADE, CALLED, RECEIVED = 70_000, 8_000, 16_000, 6_000

@@ -14,7 +14,7 @@ from flocktime.events import BufferFull, EventBufferError
 from flocktime.testing import ManualSource
 from tests.buffers import adds_up
 from tests.property.buffer_model import ModelBuffer
-from tests.support import MAX_NODE, NOW_US, stamp
+from tests.stamps import MAX_NODE, NOW_US, stamp
 
 #: Where a given timestamp lies from: the clock's time, the limit of what is in time, or what is late.
 Given = tuple[str, int, int, int]

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from flocktime import Clock, WaitTimeout
 from flocktime.testing import ManualSource
-from tests.support import MAX_PHYSICAL, NOW_US, stamp
+from tests.stamps import MAX_PHYSICAL, NOW_US, stamp
 
 errors_us = st.integers(0, 10**9)
 readings_us = st.integers(0, MAX_PHYSICAL)

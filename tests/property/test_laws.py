@@ -12,7 +12,8 @@ from flocktime.testing import ManualSource
 from tests.property.clock_model import ModelClock
 from tests.property.laws import LAWS, Law, broken_by
 from tests.property.mutants import MUTANTS
-from tests.support import MERGE_ERRORS, in_seconds, policies, stamp, vectors
+from tests.stamps import stamp
+from tests.vectors.reading import MERGE_ERRORS, in_seconds, policies, vectors
 
 #: Mistakes that implementations of the algorithm often make.
 NAMED = {"ResetsOnEqualReading", "NoTickOnReceive", "IgnoresTheRemoteCounter", "DriftAgainstReceived"}

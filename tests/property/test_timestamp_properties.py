@@ -13,7 +13,7 @@ from hypothesis import strategies as st
 from flocktime import InvalidTimestamp, Timestamp
 from flocktime.testing import ManualSource, SkewedSource
 from flocktime.testing.strategies import LAST_USABLE_US, clocks, manual_sources, nodes, skewed_sources, timestamps
-from tests.support import HORIZON_US, MAX_EPOCH, MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, stamp
+from tests.stamps import HORIZON_US, MAX_EPOCH, MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, stamp
 from tests.vectors import arithmetic
 
 PAIRS = st.tuples(timestamps(), timestamps())

@@ -9,6 +9,7 @@ import time
 
 import flocktime.stream as fs
 from flocktime.stream.redis import results
+from tests.waiting import until
 
 #: Only a failing test waits this long.
 PATIENCE_S = 30
@@ -33,13 +34,6 @@ def set_constants(assign, **constants):
             assign(module, name, value)
 
 
-def wait_until(condition, patience_s=PATIENCE_S):
-    deadline = time.monotonic() + patience_s
-    while not condition():
-        assert time.monotonic() < deadline, f"the condition was not met within {patience_s} s"
-        time.sleep(0.005)
-
-
 def slow_sink(seconds):
     return lambda _pane: time.sleep(seconds)
 
@@ -58,7 +52,7 @@ def stored_events(client):
 
 
 def wait_for_checkpoint(client, entry_id):
-    wait_until(lambda: client.hget(CHECKPOINT, "cursor") == entry_id)
+    until(lambda: client.hget(CHECKPOINT, "cursor") == entry_id)
 
 
 def calls(client, command):
@@ -69,7 +63,7 @@ def calls(client, command):
 def wait_for_calls(client, command):
     """Wait for several more calls, so that a collector has had its chance to do something wrong."""
     before = calls(client, command)
-    wait_until(lambda: calls(client, command) >= before + 4)
+    until(lambda: calls(client, command) >= before + 4)
 
 
 class Collector:
@@ -94,7 +88,7 @@ class Collector:
         return sum(value["n"] for value in self.table.values())
 
     def until(self, condition):
-        wait_until(lambda: self._error or condition())
+        until(lambda: self._error or condition())
         error, self._error = self._error, None
         if error:
             raise error

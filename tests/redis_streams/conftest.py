@@ -4,15 +4,13 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
-import sys
 from contextlib import ExitStack, suppress
 
 import pytest
 
+from tests.interpreters import Python, environment
 from tests.redis_streams.collecting import QUICK, Collector, set_constants
 from tests.redis_streams.server import PROGRAM, Proxy, Server
-from tests.support import environment
 from tests.tables.storage import database  # noqa: F401  # a fixture
 
 
@@ -55,8 +53,9 @@ def python(server, tmp_path):
 
     def start(*arguments, **options):
         variables = environment(REDIS_URL=server.url, HOME=str(tmp_path), XDG_RUNTIME_DIR=str(tmp_path))
-        command = [sys.executable, *map(str, arguments)]
-        processes.append(subprocess.Popen(command, env=variables, cwd=tmp_path, process_group=0, text=True, **options))
+        processes.append(
+            Python(*map(str, arguments), env=variables, cwd=tmp_path, process_group=0, text=True, **options)
+        )
         return processes[-1]
 
     yield start

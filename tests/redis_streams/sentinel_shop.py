@@ -3,7 +3,6 @@
 import json
 import sqlite3
 import subprocess
-import sys
 import time
 from collections import defaultdict
 from contextlib import closing
@@ -12,9 +11,9 @@ import redis
 
 from flocktime import Timestamp
 from tests.docs.pages import source
-from tests.redis_streams.collecting import wait_until
+from tests.interpreters import Python, environment
 from tests.redis_streams.server import Sentinel, Server
-from tests.support import environment
+from tests.waiting import until
 
 GAP_S = 5
 PATIENCE_S = 90
@@ -57,21 +56,21 @@ class Shop:
         options = "--appendonly", "yes", "--appendfsync", "always", "--repl-diskless-sync-delay", 0
         self.primary = stack.enter_context(Server(*options))
         self._replica = stack.enter_context(Server(*options, "--replicaof", "127.0.0.1", self.primary.port))
-        wait_until(self._is_replicated, PATIENCE_S)
+        until(self._is_replicated)
         self._sentinel = stack.enter_context(Sentinel(self.primary))
         self._python(collector)
         self._quiet, *self._busy = (self._python(SERVICE, skew_s) for skew_s in (0.1, -0.2, 0.2))
         for service in (self._quiet, *self._busy):
             self._push(service, {"started": True})
         copy = self._replica.client
-        wait_until(lambda: copy.xlen("events") == copy.xlen("plain") == 3 and copy.xinfo_groups("events"), PATIENCE_S)
+        until(lambda: copy.xlen("events") == copy.xlen("plain") == 3 and copy.xinfo_groups("events"))
 
     def fail_over(self):
         """Take orders during a planned failover, in which the former primary acknowledges writes for about 10 s.
 
         One service falls silent in that time. Another service starts, and so writes to the new primary before the others.
         """
-        wait_until(self._is_ready, PATIENCE_S)
+        until(self._is_ready)
         newcomer = self._python(SERVICE, self._rng.uniform(-0.2, 0.2))
         began, is_requested = time.monotonic(), False
         for at_s, order in self._schedule():
@@ -81,7 +80,7 @@ class Shop:
                 self.primary, self._replica, is_requested = self._replica, self.primary, True
             if at_s > 6 and not self._is_announced():
                 # After a stall of 2 s, Sentinel does nothing for 30 s (TILT mode). The other orders must meet the failover.
-                wait_until(self._is_announced, PATIENCE_S)
+                until(self._is_announced)
                 began = time.monotonic() - at_s
             services = self._busy.copy()
             if at_s < 8:
@@ -91,7 +90,7 @@ class Shop:
             steps = self.orders[order]
             steps.append(self._push(self._rng.choice(services), {"order": order, "step": len(steps)}, *steps))
         newcomer.communicate(timeout=PATIENCE_S)
-        wait_until(self._is_replicated, PATIENCE_S)
+        until(self._is_replicated)
 
     def rows(self):
         with closing(sqlite3.connect(self._database, timeout=PATIENCE_S)) as db:
@@ -144,9 +143,9 @@ class Shop:
 
     def _python(self, program, *arguments):
         variables = environment(PORT=str(self._sentinel.port), DATABASE_URL=str(self._database))
-        command, pipe = [sys.executable, "-c", program, *map(str, arguments)], subprocess.PIPE
+        command, pipe = ["-c", program, *map(str, arguments)], subprocess.PIPE
         with self.log.open("a") as log:
-            process = subprocess.Popen(command, env=variables, stdin=pipe, stdout=pipe, stderr=log, text=True)
+            process = Python(*command, env=variables, stdin=pipe, stdout=pipe, stderr=log, text=True)
         self._stack.enter_context(process)
         self._stack.callback(process.kill)
         return process

@@ -12,8 +12,9 @@ import redis.asyncio
 from flocktime import Clock
 from flocktime.stream.redis import Writer, results_async
 from tests.addresses import free_port
-from tests.redis_streams.collecting import PATIENCE_S, RUNNING_COUNT, fill, wait_until
+from tests.redis_streams.collecting import PATIENCE_S, RUNNING_COUNT, fill
 from tests.redis_streams.server import connect
+from tests.waiting import until
 
 
 async def count_to(total, client, stream="events", on_pane=None, **options):
@@ -59,7 +60,7 @@ def test_streams_work_on_each_node_of_a_cluster(start_server, collect):
         nodes.append(start_server("--cluster-enabled", "yes", "--cluster-port", bus))
         nodes[-1].client.execute_command("CLUSTER", "ADDSLOTSRANGE", *slots)
     nodes[0].client.execute_command("CLUSTER", "MEET", "127.0.0.1", nodes[1].port, bus)
-    wait_until(lambda: all(node.client.cluster("INFO")["cluster_state"] == "ok" for node in nodes))
+    until(lambda: all(node.client.cluster("INFO")["cluster_state"] == "ok" for node in nodes))
     with redis.RedisCluster.from_url(nodes[0].url, decode_responses=True) as cluster:
         for stream in "events", "{a}:events", "shop:{b}":
             asynchronous = redis.asyncio.RedisCluster.from_url(nodes[0].url, decode_responses=True)

@@ -2,21 +2,19 @@
 
 import re
 import shutil
-import subprocess
-import sys
 from subprocess import PIPE
 
 import pytest
 
-from tests.support import ROOT, environment
+from tests.interpreters import Python, environment
+from tests.repository import ROOT
 
 pytestmark = pytest.mark.processes
 
 
 def run_demo(**variables):
-    command = [sys.executable, ROOT / "examples/pipeline/demo.py"]
     variables = environment(PYTHONSAFEPATH="", **variables)
-    with subprocess.Popen(command, env=variables, stdout=PIPE, stderr=PIPE, text=True) as demo:
+    with Python(ROOT / "examples/pipeline/demo.py", env=variables, stdout=PIPE, stderr=PIPE, text=True) as demo:
         try:
             output, errors = demo.communicate(timeout=240)  # A surviving child would keep the pipes open.
         finally:

@@ -5,7 +5,6 @@ import shlex
 import socket
 import sqlite3
 import subprocess
-import sys
 from contextlib import ExitStack, closing
 from datetime import UTC, datetime
 
@@ -18,9 +17,9 @@ from flocktime import Clock, Timestamp
 from flocktime.stream.redis import Writer
 from tests.databases import postgres_tool
 from tests.docs.pages import source
-from tests.redis_streams import collecting
+from tests.interpreters import Python, environment
 from tests.redis_streams.server import PROGRAM, Server
-from tests.support import environment
+from tests.waiting import until
 
 pytestmark = pytest.mark.processes
 GUIDE = "guide/pipeline.md"
@@ -62,7 +61,7 @@ def python(server):
     def start(user, *arguments, database="results.db", **options):
         url = server.url.replace("//", f"//{user}:{user.upper()}_PASSWORD@")
         variables = environment(REDIS_URL=url, DATABASE_URL=database, PYTHONSAFEPATH="")
-        process = stack.enter_context(subprocess.Popen([sys.executable, *arguments], env=variables, **options))
+        process = stack.enter_context(Python(*arguments, env=variables, **options))
         stack.callback(process.kill)
         return process
 
@@ -96,7 +95,7 @@ def add(server, ms, event, delay_ms=0):
 
 
 def wait_until(condition, collector):
-    collecting.wait_until(lambda: condition() or collector.poll() is not None, patience_s=90)
+    until(lambda: condition() or collector.poll() is not None)
     assert collector.poll() is None
 
 

@@ -12,7 +12,8 @@ import pytest
 from flocktime import Clock
 from flocktime.stream.redis import Writer, _chain, _sender
 from flocktime.stream.redis._chain import Chain
-from tests.redis_streams.collecting import PATIENCE_S, stored_events, wait_until
+from tests.redis_streams.collecting import PATIENCE_S, stored_events
+from tests.waiting import until
 
 
 def backup(client):
@@ -122,7 +123,7 @@ def test_an_idle_writer_reports_the_exact_loss(client, caplog, monkeypatch, rese
         writer.flush(PATIENCE_S)
         backups.append(backup(client))
     restore(client, backups[0])
-    wait_until(lambda: message in caplog.text)
+    until(lambda: message in caplog.text)
     writer.push({"n": 4})
     writer.flush(PATIENCE_S)
     assert [event["n"] for event in stored_events(client)] == [*survivors, 4]
@@ -156,7 +157,7 @@ def test_a_logging_handler_can_flush_the_report_of_a_loss(client, monkeypatch):
         client.flushdb()
         writer.push({})
         writer.flush(PATIENCE_S)
-    wait_until(lambda: stored_events(client) == [{}, {"level": "WARNING"}])
+    until(lambda: stored_events(client) == [{}, {"level": "WARNING"}])
 
 
 def test_gevent_does_not_wait_for_an_idle_writer(python):

@@ -15,8 +15,9 @@ import redis.asyncio
 import flocktime.stream as fs
 from flocktime import Clock
 from flocktime.stream.redis import Writer, results, results_async
-from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, fill, stored_events, wait_until
+from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, fill, stored_events
 from tests.redis_streams.server import connect
+from tests.waiting import until
 
 
 def restricted(server, rules):
@@ -57,7 +58,7 @@ def test_a_writer_reports_a_key_of_another_type(client, caplog):
     client.set("events", "mine")
     writer = Writer(client, "events", clock=Clock())
     writer.push({})
-    wait_until(lambda: "choose another key" in caplog.text)
+    until(lambda: "choose another key" in caplog.text)
     with pytest.raises(TimeoutError, match="'events' is not a stream"):
         writer.flush(0)
     client.delete("events")
@@ -71,7 +72,7 @@ def test_a_writer_names_sufficient_permissions(server, client, caplog, rules):
     writer = Writer(restricted(server, rules), "events", clock=Clock())
     writer.push({})
     try:
-        wait_until(lambda: "retrying" in caplog.text)
+        until(lambda: "retrying" in caplog.text)
         grant(client, caplog.text)
         writer.flush(PATIENCE_S)
     finally:  # After a failure, the writer would retry and log during all later tests.

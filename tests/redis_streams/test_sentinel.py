@@ -7,9 +7,9 @@ from random import Random
 
 import pytest
 
-from tests.redis_streams.collecting import wait_until
 from tests.redis_streams.sentinel_shop import FOLLOW, WRITE, Shop
 from tests.redis_streams.server import PROGRAM
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")]
 
@@ -26,7 +26,7 @@ def check_failovers(folder, rng, failovers, collector):
             shop.fail_over()
         client, expected = shop.primary.client, shop.expected_rows()
         try:
-            wait_until(lambda: shop.rows() == expected and client.xlen("plain") + logged_loss(shop) == shop.pushed)
+            until(lambda: shop.rows() == expected and client.xlen("plain") + logged_loss(shop) == shop.pushed)
         finally:
             rows = shop.rows()
             print(f"{shop.log}: {len(expected)} rows, {shop.pushed} events, {logged_loss(shop)} logged as lost")

@@ -8,7 +8,8 @@ from urllib.request import urlopen
 
 import pytest
 
-from tests.redis_streams.collecting import PATIENCE_S, stored_events, wait_until
+from tests.redis_streams.collecting import PATIENCE_S, stored_events
+from tests.waiting import until
 
 #: More than one batch.
 EVENTS = 600
@@ -178,7 +179,7 @@ def test_a_celery_worker_loses_nothing(client, python, service, tmp_path):
     """Events from the import, a task and the shutdown are all stored after SIGTERM."""
     service(CELERY)
     process = python("service.py")
-    wait_until(lambda: (tmp_path / "done").exists() or process.poll() is not None)
+    until(lambda: (tmp_path / "done").exists() or process.poll() is not None)
     process.terminate()
     assert process.wait(PATIENCE_S) == 0
     assert_complete(client, "import", "task", "shutdown")
@@ -216,7 +217,7 @@ def test_forks_do_not_wait_for_a_server_that_is_down(server, python, service, tm
     process = python("service.py", PATIENCE_S + 5, stdin=subprocess.PIPE, stderr=subprocess.PIPE)
     assert "retrying" in process.stderr.readline()
     process.stdin.close()
-    wait_until((tmp_path / "done").exists)
+    until((tmp_path / "done").exists)
     server.start()
     assert process.wait(PATIENCE_S) == 0
     assert stored_events(server.client) == [{"process": "parent"}]

@@ -10,8 +10,9 @@ from urllib.request import urlopen
 import pytest
 import rq
 
-from tests.redis_streams.collecting import PATIENCE_S, stored_events, wait_until
-from tests.support import ROOT
+from tests.redis_streams.collecting import PATIENCE_S, stored_events
+from tests.repository import ROOT
+from tests.waiting import until
 
 pytestmark = pytest.mark.processes
 
@@ -67,7 +68,7 @@ def test_no_job_of_rq_loses_events(server, client, python, tmp_path):
     queue.enqueue("os.getpid", job_id="silent", on_success=callback)
     last = queue.enqueue("os.getpid")  # It starts after the processes of the other jobs have ended.
     python("-m", "rq.cli", "worker", "--url", server.url)
-    wait_until(lambda: last.is_finished)
+    until(lambda: last.is_finished)
     assert steps(client) == ["plain", "good", "after good", "bad", "after bad", "after silent"]
 
 
@@ -85,7 +86,7 @@ def test_uwsgi_loses_no_event_in_a_reload_or_shutdown(client, python, tmp_path, 
         )
         url = f"http://127.0.0.1:{listener.getsockname()[1]}"
     for starts, ending in enumerate([signal.SIGHUP, signal.SIGTERM], 1):
-        wait_until(lambda starts=starts: len(list(tmp_path.glob("*.worker"))) == 4 * starts)
+        until(lambda starts=starts: len(list(tmp_path.glob("*.worker"))) == 4 * starts)
         for _ in range(8):
             with urlopen(url, timeout=PATIENCE_S) as response:
                 assert response.read(2) == b"ok"

@@ -9,7 +9,7 @@ import pytest
 
 from flocktime.replay import LogError, replay
 from flocktime.replay.formats._packed_clocks import PackedClocks
-from tests.support import count_steps
+from tests.tracing import count_steps
 
 from .logs import recorded
 

@@ -14,14 +14,10 @@ import pytest
 from flocktime.replay import LogError, Recording, read_log, replay
 from flocktime.replay.formats._moving import move
 from flocktime.replay.formats.json_spans import places
+from tests.replay.otlp import START, TRACE, Call, Row, otlp, otlp_span
 
 from .logs import recorded
 
-TRACE = "4d1f00c2a97be3510000000000ff00a1"
-START = 1_790_000_000_000_000
-
-#: service, id, parent, kind, name, start and duration in microseconds, and the time of an event
-Call = tuple[str, str, str, str | None, str, int, int, int | None]
 CALLS: list[Call] = [
     ("shop", "00000000000000b1", "", "CLIENT", "GET /stock", START, 10_001, None),
     ("stock", "00000000000000b2", "00000000000000b1", "SERVER", "GET /stock", START - 47_003, 4_007, None),
@@ -29,7 +25,6 @@ CALLS: list[Call] = [
     ("stock", "00000000000000b4", "f0000000000000b3", "PRODUCER", "sold", START - 45_001, 3, None),
     ("mail", "00000000000000b5", "00000000000000b4", "CONSUMER", "sold", START + 9, 1_001, None),
 ]
-Row = dict[str, Any]
 
 
 def zipkin(call: Call) -> Row:
@@ -39,29 +34,6 @@ def zipkin(call: Call) -> Row:
     row |= {"kind": kind} if kind else {}
     row |= {"annotations": [{"timestamp": event, "value": "found"}]} if event else {}
     return row | {"localEndpoint": {"serviceName": service}}
-
-
-def otlp_span(call: Call) -> Row:
-    _, identity, parent, kind, name, start, duration, event = call
-    number = [None, "internal", "SERVER", "CLIENT", "PRODUCER", "CONSUMER"].index(kind)
-    row = {"traceId": TRACE, "spanId": identity, "parentSpanId": parent, "name": name, "kind": number}
-    row |= {"startTimeUnixNano": f"{start}999", "endTimeUnixNano": f"{start + duration}999", "status": {}}
-    return row | ({"events": [{"timeUnixNano": f"{event}000", "name": "found"}]} if event else {})
-
-
-def resource(service: str) -> Row:
-    attributes = [
-        {"key": "service.name", "value": {"stringValue": service}},
-        {"key": "host.name", "value": {"stringValue": f"{service}-1"}},
-    ]
-    return {"attributes": attributes}
-
-
-def otlp(calls: list[Call], *, outer: str = "resourceSpans", inner: str = "scopeSpans") -> Row:
-    """One request with an element for each span."""
-    return {
-        outer: [{"resource": resource(call[0]), inner: [{"scope": {}, "spans": [otlp_span(call)]}]} for call in calls]
-    }
 
 
 def renamed(value: Any, rename: Callable[[str, Any], tuple[str, Any]]) -> Any:

@@ -6,7 +6,7 @@ import pytest
 
 from flocktime.simulation import simulate
 from tests.simulation.histories import History, run
-from tests.simulation.test_recovery import fault, offsets_s, shifted
+from tests.simulation.worlds import fault, offsets_s, shifted
 
 SEEDS = range(5)
 

@@ -7,7 +7,7 @@ from pathlib import Path
 import pytest
 
 from flocktime.simulation import ScenarioError, find_scenario, read_latencies
-from tests.support import TRACES, needs_traces
+from tests.replay.recorded import TRACES, needs_traces
 
 #: Round trips between regions of a cloud, which are not part of this repository.
 MEASURED = TRACES / "latency" / "gcp"

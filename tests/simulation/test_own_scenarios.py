@@ -5,7 +5,7 @@ import json
 import pytest
 
 from flocktime.cli.main import main
-from tests.support import needs_compiled_backend
+from tests.backends import needs_compiled_backend
 
 pytestmark = needs_compiled_backend
 

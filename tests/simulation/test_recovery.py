@@ -6,14 +6,7 @@ import pytest
 
 from flocktime.simulation import simulate
 from tests.simulation.histories import History, problems, run
-
-
-def fault(members, kind, from_s=0, to_s=None):
-    return {"members": {"list": list(members)}, "kind": kind, "from_s": from_s, "to_s": to_s}
-
-
-def shifted(members, offset_s, from_s=0, to_s=None):
-    return fault(members, {"os_shift": {"offset_s": offset_s}}, from_s, to_s)
+from tests.simulation.worlds import fault, offsets_s, shifted
 
 
 def paused(members, at_s, for_s):
@@ -23,10 +16,6 @@ def paused(members, at_s, for_s):
 
 def outcome_of(nodes, seconds, *faults, **fields):
     return simulate({"nodes": nodes, "seconds": seconds, "clocks": {"kept_right": True}, "faults": faults, **fields})
-
-
-def offsets_s(outcome):
-    return [round(member.timestamp_offset_us / 1e6, 1) for member in outcome.members]
 
 
 def test_random_histories() -> None:

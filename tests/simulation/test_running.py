@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 
 from flocktime.simulation import Outcome, ScenarioError, read_scenario, running, simulate
+from tests.repository import ROOT
 from tests.simulation.worlds import small
-from tests.support import ROOT
 
 
 @pytest.mark.parametrize("seed", [-1, 2**64])

@@ -15,3 +15,15 @@ AVERAGING: dict[str, Any] = {
     "max_drift_ms": 1e12,
     "tuning": {"gate_min_ns": 1e18, "gate_max_ns": 1e18, "rate_gain": 0},
 }
+
+
+def fault(members, kind, from_s=0, to_s=None):
+    return {"members": {"list": list(members)}, "kind": kind, "from_s": from_s, "to_s": to_s}
+
+
+def shifted(members, offset_s, from_s=0, to_s=None):
+    return fault(members, {"os_shift": {"offset_s": offset_s}}, from_s, to_s)
+
+
+def offsets_s(outcome):
+    return [round(member.timestamp_offset_us / 1e6, 1) for member in outcome.members]

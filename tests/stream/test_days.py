@@ -13,8 +13,8 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime import Timestamp
+from tests.stream.results import table
 from tests.stream.stored import in_databases, results
-from tests.stream.test_properties import table
 
 #: Zones whose clocks have shown midnight twice or never, have skipped a day, or were set back shortly after midnight.
 ZONES = {

@@ -15,10 +15,9 @@ import pytest
 import flocktime.stream as fs
 from flocktime import Clock, EventBuffer
 from flocktime.testing import ManualSource
-from tests.support import ROOT
+from tests.repository import ROOT
+from tests.stream.deployed import LOG, QUERY
 
-QUERY = fs.Stream(time="at", arrival="at", unit="s").window(fs.Tumbling(10), by="key").agg(n=fs.count())
-LOG = [{"at": 1, "key": "a"}, {"at": 1, "key": "b"}, {"at": 10, "key": "c"}]
 OPTIONAL: dict[str, Any] = {"n": (fs.count(), len), "sum": (fs.sum("id"), sum), "max": (fs.max("id"), max)}
 
 

@@ -11,7 +11,7 @@ import flocktime.stream as fs
 from flocktime import Clock, EventBuffer
 from flocktime.order import in_order, in_order_async
 from flocktime.testing import SkewedSource
-from tests.stream.test_interrupts import WINDOWS, log
+from tests.stream.interrupted import WINDOWS, log
 
 SALES = fs.Stream(time="at", arrival="got", unit="s", max_delay=1).filter(itemgetter("is_sale"))
 QUERY = SALES.window(fs.Tumbling(10), by="shop").agg(n=fs.count())

@@ -2,8 +2,6 @@
 
 from __future__ import annotations
 
-import csv
-import io
 import json
 import logging
 import math
@@ -18,27 +16,15 @@ from typing import Any
 
 import numpy as np
 import pandas as pd
-import pyarrow as pa
 import pytest
 
 import flocktime.stream as fs
 from tests.stream import reference
+from tests.stream.forms import Records, as_arrow, as_csv
 from tests.stream.stored import in_databases, results
-
-Records = list[dict[str, Any]]
 
 FOLDS = {name: reference.FOLDS[name] for name in ("n", "total", "mean", "least", "most")}
 WINDOWS = [fs.Tumbling(10), fs.Tumbling(10, offset=0.5), fs.Sliding(10, every=5), fs.Session(2.5)]
-
-
-def as_csv(records: Records) -> Any:
-    """As ``csv.DictReader`` reads them."""
-    file = io.StringIO()
-    writer = csv.DictWriter(file, records[0])
-    writer.writeheader()
-    writer.writerows(records)
-    file.seek(0)
-    return csv.DictReader(file)
 
 
 def as_iso_text(records: Records) -> Any:
@@ -51,12 +37,6 @@ def as_decimals(records: Records) -> Any:
         {name: Decimal(repr(value)) if isinstance(value, float | int) else value for name, value in each.items()}
         for each in records
     ]
-
-
-def as_arrow(records: Records) -> Any:
-    """The scalars of a table, row by row."""
-    table = pa.Table.from_pylist(records)
-    return [dict(zip(table.column_names, row, strict=True)) for row in zip(*table.columns, strict=True)]
 
 
 def moments(record: dict[str, Any]) -> dict[str, datetime | None]:

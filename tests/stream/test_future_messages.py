@@ -18,8 +18,8 @@ from flocktime.stream.kafka import Partition, horizon, results
 from flocktime.stream.kafka._commits import Commit
 from flocktime.stream.kafka._limits import Limits
 from flocktime.stream.kafka._resuming import Resumer
+from tests.stream.kafka_messages import COUNTS, Message, messages, panes_of, partition, reading
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, queries
-from tests.stream.test_kafka_restarts import COUNTS, Message, messages, panes_of, partition, reading
 
 FUTURE_MS = 10**12
 

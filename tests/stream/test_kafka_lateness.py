@@ -10,7 +10,7 @@ import flocktime.stream as fs
 from flocktime.stream import kafka
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream.kafka._output import Checkpoint
-from tests.stream.test_kafka_sessions import (
+from tests.stream.kafka_sessions import (
     NO_COMMIT,
     START_MS,
     event,

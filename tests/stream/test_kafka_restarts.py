@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import threading
 from datetime import UTC, datetime, timedelta
-from typing import Any, NamedTuple
+from typing import Any
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -18,38 +18,8 @@ from flocktime.stream.kafka._commits import Commit
 from flocktime.stream.kafka._pace import MOST, Pace
 from flocktime.stream.kafka._partition import Checkpoint
 from flocktime.stream.kafka._topic import LASTING, Topic
+from tests.stream.kafka_messages import COUNTS, Message, messages, panes_of, partition, reading, without_early
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, outcomes, queries
-
-
-class Message(NamedTuple):
-    """A message as ``confluent_kafka`` has it, whose value needs no decoder."""
-
-    at: int
-    ms: int
-    record: Any
-
-    def offset(self) -> int:
-        return self.at
-
-    def timestamp(self) -> tuple[int, int]:
-        return 1, self.ms
-
-    def value(self) -> Any:
-        return self.record
-
-
-def messages(log: Log) -> list[Message]:
-    """The records of a log, in which silence takes no offset."""
-    records = [step for step in log if isinstance(step, dict)]
-    return [Message(offset, record["received"] * 1000, record) for offset, record in enumerate(records)]
-
-
-def partition(query: fs.Query, **state: Any) -> Partition:
-    """A partition whose query has no arrival."""
-    windowed, stream = query.windowed, query.windowed.stream
-    stream = fs.Stream(time="at", unit=stream.unit, max_delay=stream.max_delay, max_lead=stream.max_lead)
-    own = stream.window(windowed.window, by="key", lateness=windowed.lateness, early=windowed.early, late=windowed.late)
-    return Partition(own.agg(**dict(query.folds)), lambda value: value, **state)
 
 
 @EXAMPLES
@@ -75,15 +45,6 @@ def test_a_restart_anywhere_changes_no_result(query: fs.Query, log: Log, data: s
     if cut < len(sent):
         assert without_early(found) == without_early(whole.feed(sent[cut:]))
         assert without_early(again.silent(10**9)) == without_early(whole.silent(10**9))
-
-
-def without_early(found: list[Any]) -> list[Any]:
-    """A restart does not know which panes silence has shown, so it cannot name them in ``replaces``."""
-    return [each._replace(replaces=()) if isinstance(each, fs.Pane) else each for each in found]
-
-
-def panes_of(found: list[Any]) -> list[fs.Pane]:
-    return [each for each in without_early(found) if isinstance(each, fs.Pane)]
 
 
 @EXAMPLES
@@ -114,13 +75,6 @@ def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log,
         assert all(pane in expected for pane in panes_of(found))
     else:
         assert panes_of(found) == expected
-
-
-COUNTS = fs.Stream(time="at", unit="ms", max_delay=1, max_lead=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())
-
-
-def reading(offset: int, second: int, **fields: Any) -> Message:
-    return Message(offset, second * 1000, {"at": second * 1000, "key": "a", **fields})
 
 
 def test_old_messages_are_not_needed() -> None:

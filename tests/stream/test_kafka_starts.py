@@ -3,7 +3,7 @@
 import pytest
 
 import flocktime.stream as fs
-from tests.stream.test_kafka_sessions import event, messages, paths, resumed
+from tests.stream.kafka_sessions import event, messages, paths, resumed
 
 pytestmark = pytest.mark.parametrize("query", [paths(), paths(window=fs.Tumbling)], ids=["sessions", "tumbling"])
 

@@ -12,6 +12,7 @@ import flocktime.stream as fs
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import Watermark, in_order, in_order_async
 from flocktime.testing import ManualSource, SkewedSource
+from tests.stream.results import awaited
 
 QUERY = fs.Stream().window(fs.Tumbling(10)).agg(seconds=fs.collect("at"))
 EXPECTED = [list(range(start, start + 10)) for start in (0, 10, 20)]
@@ -23,11 +24,6 @@ def at(second):
 
 def feeds():
     return [[(at(second), {"at": second}) for second in range(first, 30, 2)] for first in (0, 1)]
-
-
-async def awaited(feed):
-    for item in feed:
-        yield item
 
 
 def seconds(panes):

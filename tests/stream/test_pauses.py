@@ -19,9 +19,9 @@ from flocktime.stream.kafka._early import EarlyPanes
 from flocktime.stream.kafka._limits import Limits
 from flocktime.stream.kafka._reader import Reader, _Work
 from flocktime.testing import ManualSource
+from tests.stream.kafka_messages import Message, messages, partition
+from tests.stream.results import awaited
 from tests.stream.strategies import ALIGNED, EXAMPLES, logs, queries
-from tests.stream.test_merged_feeds import awaited
-from tests.stream.test_kafka_restarts import Message, messages, partition
 
 STREAM = fs.Stream(time="at", arrival="at", unit="s")
 WINDOW = fs.Sliding(100, every=1)

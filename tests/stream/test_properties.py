@@ -11,20 +11,8 @@ from hypothesis import strategies as st
 import flocktime.stream as fs
 from flocktime import Timestamp
 from tests.stream.reference import Reference
+from tests.stream.results import table
 from tests.stream.strategies import ALIGNED, EXAMPLES, SESSIONS, Log, logs, outcomes, queries
-
-
-def table(found: list[fs.Pane | fs.Aside]) -> dict[tuple[Any, int, Any, Any], dict[str, Any]]:
-    """What a sink holds that deletes the panes which others replace."""
-    rows: dict[tuple[Any, int, Any, Any], dict[str, Any]] = {}
-    for pane in found:
-        if isinstance(pane, fs.Pane):
-            for old in pane.replaces:
-                assert rows.pop((old.key, old.epoch, old.start, old.end)) == old.value
-            identity = (pane.key, pane.epoch, pane.start, pane.end)
-            assert identity not in rows
-            rows[identity] = pane.value
-    return rows
 
 
 def group_by(query: fs.Query, log: Log) -> dict[tuple[Any, int, Any, Any], list[int]]:

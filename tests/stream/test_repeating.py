@@ -3,14 +3,14 @@
 from __future__ import annotations
 
 import asyncio
-import subprocess
 import sys
 from contextlib import suppress
 
 import pytest
 
-from tests.stream.test_deployments import LOG, QUERY
-from tests.support import ROOT
+from tests.interpreters import run_python
+from tests.repository import ROOT
+from tests.stream.deployed import LOG, QUERY
 
 
 def fail_at_first_pane(run):
@@ -99,10 +99,10 @@ def test_saving_at_exit_keeps_the_pane() -> None:
     """No exception is being handled by then."""
     program = """
 import atexit, sys
-from tests.stream.test_deployments import LOG, QUERY
+from tests.stream.deployed import LOG, QUERY
 run = QUERY.start()
 atexit.register(lambda: sys.stdout.buffer.write(run.save(repeat=True)))
 for pane in run.panes(LOG, finish=False):
     sys.exit()
 """
-    assert keys_in(subprocess.check_output([sys.executable, "-c", program], cwd=ROOT)) == ["a", "b"]
+    assert keys_in(run_python("-c", program, text=False, cwd=ROOT).stdout) == ["a", "b"]

@@ -14,7 +14,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime import Timestamp
 from tests.docs.pages import source
-from tests.stream.test_forms import as_arrow, as_csv
+from tests.stream.forms import as_arrow, as_csv
 
 START = 1_772_366_400_000_000
 STREAM = fs.Stream(time="at", arrival="received", max_delay=3, max_lead=2)

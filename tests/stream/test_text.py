@@ -13,8 +13,8 @@ import flocktime.stream as fs
 from flocktime.stream._saving.changed_aggregates import UNKNOWN
 from flocktime.stream.folds._extremes import warn_compared_as_text
 from flocktime.stream.folds._holistic import warn_interpreted_text
+from tests.stream.results import folded
 from tests.stream.stored import in_databases, results
-from tests.stream.test_holistic import folded
 
 STREAM = fs.Stream(time="at", unit="s")
 MINUTES = STREAM.window(fs.Tumbling(60))

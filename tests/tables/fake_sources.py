@@ -11,7 +11,7 @@ from flocktime.stream.kafka import results as kafka_results
 from flocktime.stream.kafka._resuming import Resumer
 from flocktime.stream.redis import _scripts
 from flocktime.stream.redis import results as redis_results
-from tests.stream import test_kafka_sessions as kafka
+from tests.stream import kafka_sessions as kafka
 
 
 class Crash(BaseException):

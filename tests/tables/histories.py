@@ -7,7 +7,8 @@ from random import Random
 
 import flocktime.stream as fs
 from flocktime import Timestamp
-from tests.stream import test_kafka_sessions as kafka
+from flocktime.stream.kafka._output import Checkpoint
+from tests.stream import kafka_sessions as kafka
 
 
 def is_wanted(record):
@@ -70,7 +71,7 @@ class History:
         for each in output + partition.silent(partition.clock + 10**6):
             if isinstance(each, fs.Pane):
                 panes.append(each)
-            elif isinstance(each, kafka.Checkpoint) and each.position > commit[0]:
+            elif isinstance(each, Checkpoint) and each.position > commit[0]:
                 commits.setdefault((each.position, str(partition._commit(each, "id"))), len(panes))
         return panes, list(commits.items())
 

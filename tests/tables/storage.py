@@ -12,6 +12,7 @@ import pytest
 
 import flocktime.stream as fs
 from tests.databases import UNPRIVILEGED
+from tests.waiting import until
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 #: The tables that ``follow`` writes.
@@ -88,8 +89,6 @@ def through_pgbouncer(database, host):
     """Yield the URL of a PgBouncer in transaction mode."""
     import psycopg
 
-    from tests.campaigns.pipeline.processes import wait_for
-
     if not shutil.which("pgbouncer"):
         pytest.skip("PgBouncer is not installed")
     settings = Path(host, "pgbouncer.ini")
@@ -100,7 +99,7 @@ def through_pgbouncer(database, host):
     url = f"{database.url}&port=6432"
     with subprocess.Popen(["pgbouncer", settings], cwd="/", **UNPRIVILEGED) as bouncer:
         try:
-            wait_for("PgBouncer", lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
+            until(lambda: psycopg.pq.PGconn.ping(url.encode()) == psycopg.pq.Ping.OK)
             yield url
         finally:
             bouncer.kill()

@@ -6,14 +6,19 @@ import threading
 import time
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING, Any, TypeVar
+from pathlib import Path
+from typing import TYPE_CHECKING, Any
 
-from flocktime.flock import Flock, FlockStatus, StateChange
+import pytest
+
+from flocktime import Clock
+from flocktime.flock import Flock, FlockStatus, StateChange, new_key
+from flocktime.testing import SkewedSource
+from tests.waiting import until
 
 if TYPE_CHECKING:
     import pytest
 
-T = TypeVar("T")
 
 ROUND_S = 0.05
 #: The timeout of waits, long enough for a busy machine.
@@ -41,15 +46,6 @@ def together(members: list[Flock]) -> None:
     """Wait until all of them are synchronised."""
     for member in members:
         member.ready(TIMEOUT_S)
-
-
-def until(condition: Callable[[], T | None]) -> T:
-    """Wait until a function returns a true value, and return that; fails after a timeout."""
-    pause, deadline_s = threading.Event(), time.monotonic() + TIMEOUT_S
-    while not (found := condition()):
-        assert time.monotonic() < deadline_s, "the condition was not fulfilled"
-        pause.wait(ROUND_S / 5)
-    return found
 
 
 def status_with(member: Flock, condition: Callable[[FlockStatus], object]) -> FlockStatus:
@@ -81,3 +77,35 @@ class Changes:
         with self._arrived:
             assert self._arrived.wait_for(lambda: any(map(condition, self.seen)), TIMEOUT_S), self.seen
             return next(filter(condition, self.seen))
+
+
+HOUR_S = 3600
+KEY = new_key()
+
+
+@contextmanager
+def off_by(offset_s: float, count: int = 4, page: Path | None = None, **given: Any) -> Iterator[list[Flock]]:
+    """A flock that is so far ahead of the right OS clocks of its hosts. The first member publishes on the page."""
+    sources = [SkewedSource(offset_s) for _ in range(count)]
+    options = {"round": ROUND_S, "anchor": False, "auto_step": False, "key": KEY, **given}
+    with ExitStack() as stack:
+        members = [
+            stack.enter_context(
+                Flock("127.0.0.1:0", name=f"host-{at}", source=source, page=None if at else page, **options)
+            )
+            for at, source in enumerate(sources)
+        ]
+        introduce(members)
+        together(members)
+        for source in sources:
+            source.set_wall(-offset_s)
+        if not options["auto_step"]:
+            for member in members:
+                status_with(member, lambda status: abs((status.reference_us or 0) / 1e6 + offset_s) < 0.1)
+        yield members
+
+
+def is_right(clock: Clock) -> bool:
+    """Whether the timestamps of a clock show true time."""
+    before_us = time.time_ns() // 1000
+    return before_us - 100_000 <= clock.now().physical_us <= time.time_ns() // 1000 + 100_000

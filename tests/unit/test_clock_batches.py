@@ -10,7 +10,7 @@ import pytest
 
 from flocktime import Clock, ClockError, Timestamp
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, MAX_BATCH, MAX_LOGICAL, NOW_US, snapshot, stamp
+from tests.stamps import HORIZON_US, MAX_BATCH, MAX_LOGICAL, NOW_US, snapshot, stamp
 
 
 @pytest.mark.parametrize("n", [0, 1, 2, 1000, 4095, 4096, 4097, 10_000])

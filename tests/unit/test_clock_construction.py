@@ -15,7 +15,8 @@ import pytest
 from flocktime import Clock, EventBuffer, InvalidTimestamp, Timestamp
 from flocktime._common.arguments import integer, seconds
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, MAX_EPOCH, MAX_NODE, NOW_US, needs_compiled_backend, snapshot, stamp
+from tests.backends import needs_compiled_backend
+from tests.stamps import HORIZON_US, MAX_EPOCH, MAX_NODE, NOW_US, snapshot, stamp
 
 
 def test_the_defaults() -> None:

@@ -10,7 +10,7 @@ import pytest
 
 from flocktime import Clock, ClockError, DriftError, Timestamp
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, MAX_PHYSICAL, NOW_US, snapshot, stamp
+from tests.stamps import HORIZON_US, MAX_PHYSICAL, NOW_US, snapshot, stamp
 
 POLICIES = ("reject", "adopt", "ignore", "clamp")
 BEYOND = stamp(NOW_US + 500_001, 3, node=2)

@@ -9,7 +9,7 @@ import pytest
 
 from flocktime import Clock, DriftError, EpochError
 from flocktime.testing import ManualSource
-from tests.support import MAX_EPOCH, NOW_US, snapshot, stamp
+from tests.stamps import MAX_EPOCH, NOW_US, snapshot, stamp
 
 MINUTE_US = 60_000_000
 

@@ -6,7 +6,7 @@ import pytest
 
 from flocktime import Clock, DriftError, NodeCollision
 from flocktime.testing import ManualSource
-from tests.support import NOW_US, snapshot, stamp
+from tests.stamps import NOW_US, snapshot, stamp
 
 TEN_MINUTES_US = 600_000_000
 

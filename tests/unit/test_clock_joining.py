@@ -12,8 +12,9 @@ from flocktime import Clock, EpochError, Flock, Timestamp
 from flocktime.integrations.headers import extract, inject
 from flocktime.integrations.logging import TimestampHandler
 from flocktime.testing import ManualSource
-from tests.support import MAX_EPOCH, NOW_US, stamp
-from tests.unit.flocks import ROUND_S, until
+from tests.stamps import MAX_EPOCH, NOW_US, stamp
+from tests.unit.flocks import ROUND_S
+from tests.waiting import until
 
 MINUTE_US = 60_000_000
 DAY_US = 86_400_000_000

@@ -10,8 +10,8 @@ import pytest
 
 from flocktime import Clock
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, NOW_US, stamp
-from tests.unit.flocks import until
+from tests.stamps import HORIZON_US, NOW_US, stamp
+from tests.waiting import until
 
 WINDOW_US = 100_000
 JUMP_US = 10_000

@@ -20,8 +20,9 @@ from flocktime import (
     TimestampRefused,
 )
 from flocktime.testing import ManualSource
-from tests.support import FORMER_NAMES, MAX_LOGICAL, MAX_PHYSICAL, NOW_US, snapshot, stamp
-from tests.unit.test_clock_receive import refusals
+from tests.backends import FORMER_NAMES
+from tests.stamps import MAX_LOGICAL, MAX_PHYSICAL, NOW_US, snapshot, stamp
+from tests.unit.refusals import refusals
 
 
 @pytest.mark.parametrize(

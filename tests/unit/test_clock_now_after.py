@@ -10,7 +10,7 @@ from hypothesis import strategies as st
 
 from flocktime import Clock, InvalidTimestamp, Timestamp
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, MAX_EPOCH, MAX_LOGICAL, MAX_PHYSICAL, NOW_US
+from tests.stamps import HORIZON_US, MAX_EPOCH, MAX_LOGICAL, MAX_PHYSICAL, NOW_US
 
 LIMIT_US = 500_000
 NODE = 42

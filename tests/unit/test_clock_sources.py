@@ -12,7 +12,7 @@ import pytest
 
 from flocktime import Clock, ClockError, SourceError, Timestamp
 from flocktime.testing import ManualSource, SkewedSource
-from tests.support import HORIZON_US, NOW_US, snapshot, stamp
+from tests.stamps import HORIZON_US, NOW_US, snapshot, stamp
 
 MOST_US = 9_223_372_036_854_775
 

@@ -6,7 +6,7 @@ from itertools import pairwise
 
 from flocktime import Clock
 from flocktime.testing import ManualSource
-from tests.support import HORIZON_US, MAX_LOGICAL, NOW_US, stamp
+from tests.stamps import HORIZON_US, MAX_LOGICAL, NOW_US, stamp
 
 
 def test_a_new_reading_is_taken_as_it_is(manual_clock: Clock, manual_source: ManualSource) -> None:

@@ -14,7 +14,7 @@ import flocktime
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.events import BufferClosed, BufferEmpty, BufferFull, BufferStats, EventBufferError
 from tests.buffers import adds_up, events, is_ascending, manual_buffer
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 
 
 def test_type_arguments_work_at_run_time() -> None:

@@ -11,7 +11,7 @@ import pytest
 from flocktime import EventBuffer, Timestamp
 from flocktime.events import BufferClosed, BufferFull, ClockWentBack, LateEvent, MixedTimestamps
 from tests.buffers import adds_up, events, manual_buffer
-from tests.support import MAX_NODE, NOW_US, stamp
+from tests.stamps import MAX_NODE, NOW_US, stamp
 
 DELAY_US = 1_000
 DELAY_S = 0.001

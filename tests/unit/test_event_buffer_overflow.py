@@ -12,7 +12,7 @@ from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.events import BufferFull
 from flocktime.testing import ManualSource
 from tests.buffers import adds_up, events, is_ascending, manual_buffer
-from tests.support import MAX_BATCH, NOW_US, stamp
+from tests.stamps import MAX_BATCH, NOW_US, stamp
 
 
 class Thing:

@@ -12,7 +12,7 @@ from flocktime import FlockError, HeaderError, InvalidKey, InvalidTimestamp, Tim
 from flocktime.flock import Flock, new_key
 from flocktime.flock.arguments import anchor_ns
 from flocktime.testing import ManualSource
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 HERE = "127.0.0.1:0"
 SECRET = "A" * 22  # sixteen bytes of zero

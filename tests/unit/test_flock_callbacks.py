@@ -9,7 +9,8 @@ from typing import Any
 import pytest
 
 from flocktime.flock import Flock, StateChange
-from tests.unit.flocks import TIMEOUT_S, Changes, flocks, let_close_wait, together, until
+from tests.unit.flocks import TIMEOUT_S, Changes, flocks, let_close_wait, together
+from tests.waiting import until
 
 HERE = "127.0.0.1:0"
 

@@ -16,7 +16,8 @@ from flocktime.flock import Flock, FlockStatus, new_key
 from flocktime.flock.problems import problems
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together
+from tests.waiting import until
 
 HERE = "127.0.0.1:0"
 OLD, NEW = new_key(1), new_key(2)

@@ -9,7 +9,8 @@ import pytest
 from flocktime import NotReady
 from flocktime.flock import Flock
 from flocktime.flock.problems import problems
-from tests.unit.flocks import ROUND_S, flocks, introduce, status_with, together, until
+from tests.unit.flocks import ROUND_S, flocks, introduce, status_with, together
+from tests.waiting import until
 
 HERE = "127.0.0.1:0"
 

@@ -13,8 +13,8 @@ import flocktime
 from flocktime import Clock, PageError
 from flocktime.flock import Flock
 from flocktime.testing import ManualSource, SkewedSource
-from tests.support import interval_with_true_time
-from tests.unit.flocks import until
+from tests.stamps import interval_with_true_time
+from tests.waiting import until
 
 ROUND_S = 0.02
 #: On a busy machine the line may become stale. Clocks still follow it.

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
 from collections import Counter
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -11,41 +10,16 @@ from contextlib import ExitStack, contextmanager
 from datetime import timedelta
 from pathlib import Path
 from random import Random
-from typing import Any
 
 import pytest
 
 from flocktime import Clock, ClockError, DriftError, FlockError, Timestamp
 from flocktime.cli.main import main
-from flocktime.flock import Flock, new_key
+from flocktime.flock import Flock
 from flocktime.flock.problems import problems
 from flocktime.testing import SkewedSource
-from tests.unit.flocks import ROUND_S, flocks, introduce, status_with, together, until
-
-HOUR_S = 3600
-KEY = new_key()
-
-
-@contextmanager
-def off_by(offset_s: float, count: int = 4, page: Path | None = None, **given: Any) -> Iterator[list[Flock]]:
-    """A flock that is so far ahead of the right OS clocks of its hosts. The first member publishes on the page."""
-    sources = [SkewedSource(offset_s) for _ in range(count)]
-    options = {"round": ROUND_S, "anchor": False, "auto_step": False, "key": KEY, **given}
-    with ExitStack() as stack:
-        members = [
-            stack.enter_context(
-                Flock("127.0.0.1:0", name=f"host-{at}", source=source, page=None if at else page, **options)
-            )
-            for at, source in enumerate(sources)
-        ]
-        introduce(members)
-        together(members)
-        for source in sources:
-            source.set_wall(-offset_s)
-        if not options["auto_step"]:
-            for member in members:
-                status_with(member, lambda status: abs((status.reference_us or 0) / 1e6 + offset_s) < 0.1)
-        yield members
+from tests.unit.flocks import HOUR_S, KEY, ROUND_S, flocks, introduce, is_right, off_by, status_with, together
+from tests.waiting import until
 
 
 @contextmanager
@@ -74,12 +48,6 @@ def traffic(clocks: list[Clock], rng: Random) -> Iterator[Counter[str]]:
     finally:
         stopping.set()
         thread.join()
-
-
-def is_right(clock: Clock) -> bool:
-    """Whether the timestamps of a clock show true time."""
-    before_us = time.time_ns() // 1000
-    return before_us - 100_000 <= clock.now().physical_us <= time.time_ns() // 1000 + 100_000
 
 
 @pytest.mark.parametrize("on_a_page", [False, True])

@@ -15,7 +15,8 @@ import pytest
 from flocktime import Clock, Flock, PageError
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, together, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, together
+from tests.waiting import until
 
 needs_pages = pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")
 

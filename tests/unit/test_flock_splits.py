@@ -18,7 +18,8 @@ from flocktime.testing import SkewedSource
 from flocktime.web.clocks import clock_rows
 from flocktime.web.verdict import judge
 from tests.cli.statuses import ALONE, PEER
-from tests.unit.flocks import ROUND_S, introduce, status_with, together, until
+from tests.unit.flocks import ROUND_S, introduce, status_with, together
+from tests.waiting import until
 
 NEAR = replace(PEER, name="near:1", origin=1, verdict="good", offset_us=0.0, os_clock_us=0.0)
 FAR = replace(NEAR, name="far:1", origin=2, state="joining", verdict="listening", offset_us=20e6)

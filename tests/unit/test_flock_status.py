@@ -15,7 +15,8 @@ from flocktime.cli.status import parse_status
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, status_with, until
+from tests.unit.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, status_with
+from tests.waiting import until
 
 HERE = "127.0.0.1:0"
 

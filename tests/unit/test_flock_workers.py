@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import logging
 import os
-import subprocess
 import sys
 from collections.abc import Callable
 from pathlib import Path
@@ -13,6 +12,7 @@ import pytest
 
 from flocktime import Clock, EventBuffer, Flock
 from flocktime.integrations.logging import EventBufferHandler, TimestampHandler, stamp_logs
+from tests.interpreters import run_python
 from tests.processes.children import forked
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
@@ -83,6 +83,6 @@ def test_starting_a_program_logs_nothing(tmp_path: Path, monkeypatch: pytest.Mon
     handler = logging.FileHandler(tmp_path / "log")
     with Flock() as flock:
         monkeypatch.setattr(logging.root, "handlers", [TimestampHandler(flock, [handler])])
-        subprocess.run([sys.executable, "-c", ""], preexec_fn=os.getpid, check=True)
+        run_python("-c", "", preexec_fn=os.getpid)
     handler.close()
     assert REMEDY not in (tmp_path / "log").read_text()

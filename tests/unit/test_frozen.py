@@ -17,7 +17,8 @@ from flocktime import _backend
 from flocktime._pure import kernel_clock
 from flocktime.cli import main
 from flocktime.integrations._instrument import libraries, patching
-from tests.support import ROOT
+from tests.interpreters import run_python
+from tests.repository import ROOT
 
 PROGRAM = """
 import flocktime
@@ -78,8 +79,8 @@ def test_a_frozen_program_runs(tmp_path: Path) -> None:
     (tmp_path / "app.py").write_text(PROGRAM)
     options = [f"--exclude-module={name}" for name in UNUSED]
     environment = os.environ | {"PYINSTALLER_CONFIG_DIR": str(tmp_path / "cache")}
-    command = [sys.executable, "-m", "PyInstaller", "--log-level=ERROR", *options, "app.py"]
-    subprocess.run(command, cwd=tmp_path, env=environment, check=True)
+    command = ["-m", "PyInstaller", "--log-level=ERROR", *options, "app.py"]
+    run_python(*command, cwd=tmp_path, env=environment)
     for pure, backend in ((os.environ.get("FLOCKTIME_PURE", ""), _backend.BACKEND), ("1", "pure")):
         output = subprocess.check_output(
             [tmp_path / "dist/app/app"], env=os.environ | {"FLOCKTIME_PURE": pure}, text=True

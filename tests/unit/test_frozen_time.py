@@ -20,7 +20,7 @@ from flocktime.flock import Flock
 from flocktime.order import NotApplied, Progress, VersionVector
 from flocktime.testing import ManualSource
 from tests.buffers import Running
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 from tests.unit.flocks import flocks, together
 
 SHORT_S = 0.01

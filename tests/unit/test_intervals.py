@@ -13,7 +13,7 @@ import pytest
 
 from flocktime import Clock, EpochError, Interval, SourceError, TimeUnknown, WaitTimeout
 from flocktime.testing import ManualSource, SkewedSource
-from tests.support import MAX_PHYSICAL, NOW_US, stamp
+from tests.stamps import MAX_PHYSICAL, NOW_US, stamp
 
 
 def _bounded(error_s: float | timedelta | None, start_us: int = NOW_US) -> tuple[Clock, ManualSource]:

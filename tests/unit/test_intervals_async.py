@@ -10,7 +10,7 @@ import pytest
 
 from flocktime import Clock, EpochError, TimeUnknown, WaitTimeout
 from flocktime.testing import ManualSource, SkewedSource
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 
 
 def _bounded(error_s: float) -> tuple[Clock, ManualSource]:

@@ -6,8 +6,9 @@ from contextlib import ExitStack
 
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
-from tests.support import interval_with_true_time
-from tests.unit.flocks import ROUND_S, introduce, together, until
+from tests.stamps import interval_with_true_time
+from tests.unit.flocks import ROUND_S, introduce, together
+from tests.waiting import until
 
 
 def test_the_interval_of_a_flock_contains_true_time() -> None:

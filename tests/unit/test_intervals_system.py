@@ -16,7 +16,7 @@ from flocktime._pure.kernel_clock import kernel_clock
 from flocktime.flock import Flock
 from flocktime.testing import ManualSource, SkewedSource
 from tests.clockbound_pages import page, record
-from tests.support import interval_with_true_time
+from tests.stamps import interval_with_true_time
 
 NOT_ON_WINDOWS = pytest.mark.skipif(sys.platform == "win32", reason="there is no ClockBound on Windows")
 

@@ -9,7 +9,7 @@ import pytest
 from flocktime import Clock
 from flocktime.testing import ManualSource
 from flocktime.testing.plugin import NODE, START_US
-from tests.support import NOW_US, stamp
+from tests.stamps import NOW_US, stamp
 
 
 def test_the_time_of_the_source(manual_source: ManualSource) -> None:

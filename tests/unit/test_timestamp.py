@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from flocktime import InvalidTimestamp, Timestamp
-from tests.support import MAX_EPOCH, MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, NOW_US, stamp
+from tests.stamps import MAX_EPOCH, MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, NOW_US, stamp
 
 FIELDS = ("physical_us", "logical", "node", "epoch")
 

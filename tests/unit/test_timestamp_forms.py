@@ -13,7 +13,8 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from flocktime import ClockError, InvalidTimestamp, Timestamp
-from tests.support import MAX_PHYSICAL, NOW_US, decode, stamp, vectors
+from tests.stamps import MAX_PHYSICAL, NOW_US, stamp
+from tests.vectors.reading import decode, vectors
 
 VALUES = vectors("timestamps.json")
 INVALID = vectors("invalid.json")

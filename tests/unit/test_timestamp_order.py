@@ -11,7 +11,8 @@ from typing import Any
 import pytest
 
 from flocktime import EpochError, InvalidTimestamp, Timestamp
-from tests.support import MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, NOW_US, stamp, vectors
+from tests.stamps import MAX_LOGICAL, MAX_NODE, MAX_PHYSICAL, NOW_US, stamp
+from tests.vectors.reading import vectors
 
 ORDER = [(row, Timestamp.from_hex(row["hex"])) for row in vectors("ordering.json")]
 MICROSECOND = timedelta(microseconds=1)

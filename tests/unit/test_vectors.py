@@ -4,8 +4,8 @@ from __future__ import annotations
 
 import pytest
 
-from tests.support import MERGE_ERRORS, VECTORS, vectors
 from tests.vectors import generate
+from tests.vectors.reading import MERGE_ERRORS, VECTORS, vectors
 
 NAMES = sorted(generate.every_file())
 

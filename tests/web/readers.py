@@ -7,7 +7,9 @@ import json
 import re
 from typing import Any, NamedTuple
 
+from flocktime import Timestamp
 from flocktime.web import EventFeed
+from tests.stamps import NOW_US, stamp
 
 MESSAGE = re.compile(r"id: ([0-9a-f]{32})\nevent: (\w+)\ndata: (.*)\n\n")
 
@@ -37,3 +39,12 @@ def read(feed: EventFeed, after: str = "") -> list[Entry]:
         return found
 
     return parsed(asyncio.run(collect()))[:-1]
+
+
+def numbered(count: int, first: int = 0) -> list[tuple[Timestamp, Any]]:
+    """Events a millisecond apart."""
+    return [(stamp(NOW_US + 1000 * number, node=7), number) for number in range(first, first + count)]
+
+
+def values(entries: list[Entry]) -> list[Any]:
+    return [entry.data if entry.kind == "event" else entry.kind for entry in entries]

@@ -11,9 +11,8 @@ import pytest
 from flocktime import InvalidTimestamp
 from flocktime.web import EventFeed
 from flocktime.web import feed as module
-from tests.support import NOW_US, stamp
-from tests.web.readers import MESSAGE, Entry, parsed
-from tests.web.test_feed import numbered, values
+from tests.stamps import NOW_US, stamp
+from tests.web.readers import MESSAGE, Entry, numbered, parsed, values
 
 
 @pytest.fixture(autouse=True)

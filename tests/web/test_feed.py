@@ -16,23 +16,14 @@ from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import in_order
 from flocktime.web import EventFeed
 from flocktime.web import feed as module
-from tests.support import NOW_US, stamp
-from tests.web.readers import Entry, parsed, read
+from tests.stamps import NOW_US, stamp
+from tests.web.readers import Entry, numbered, parsed, read, values
 
 
 @pytest.fixture(autouse=True)
 def _no_silence(monkeypatch: pytest.MonkeyPatch) -> None:
     """Readers that have everything get the watermark at once."""
     monkeypatch.setattr(module, "SILENCE_S", 0)
-
-
-def numbered(count: int, first: int = 0) -> list[tuple[Timestamp, Any]]:
-    """Events a millisecond apart."""
-    return [(stamp(NOW_US + 1000 * number, node=7), number) for number in range(first, first + count)]
-
-
-def values(entries: list[Entry]) -> list[Any]:
-    return [entry.data if entry.kind == "event" else entry.kind for entry in entries]
 
 
 def test_each_position_resumes(rng: Random) -> None:

@@ -15,9 +15,10 @@ import flocktime
 from flocktime import BACKEND, EventBuffer
 from flocktime.web import EventFeed, LivePage
 from tests.docs.pages import blocks
+from tests.interpreters import environment
+from tests.repository import ROOT
 from tests.servers import PATIENCE_S, served
-from tests.support import ROOT, environment
-from tests.unit.flocks import until
+from tests.waiting import until
 
 NODE = shutil.which("node")
 

@@ -23,7 +23,7 @@ from flocktime.web import EventFeed, LivePage
 from flocktime.web import feed as module
 from flocktime.web.files import static_file
 from tests.servers import PATIENCE_S, Server, served
-from tests.unit.flocks import until
+from tests.waiting import until
 from tests.web.readers import Entry, parsed
 
 pytestmark = pytest.mark.processes

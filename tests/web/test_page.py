@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING
 
 import pytest
 
@@ -12,39 +12,15 @@ from flocktime._backend import SkewedSource
 from flocktime.cli._shared.tcp import Address
 from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
-from tests.support import needs_compiled_backend
-from tests.unit.flocks import TIMEOUT_S, flocks, introduce, together, until
+from tests.backends import needs_compiled_backend
+from tests.unit.flocks import TIMEOUT_S, flocks, introduce, together
+from tests.waiting import until
+from tests.web.pages import MARKUP, PALE, opened
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
-
-#: A name that would run a script if the page took it for HTML.
-MARKUP = "<img src=x onerror=alert(1)>"
-
-#: All texts with less contrast than 4.5 : 1, which WCAG asks for.
-PALE = """
-() => {
-  const luminance = (colour) => {
-    const [r, g, b] = colour.match(/[\\d.]+/g).map((part) => part / 255).map((part) =>
-      part <= 0.04045 ? part / 12.92 : ((part + 0.055) / 1.055) ** 2.4);
-    return 0.2126 * r + 0.7152 * g + 0.0722 * b + 0.05;
-  };
-  const paper = luminance(getComputedStyle(document.documentElement).backgroundColor);
-  const texts = document.createTreeWalker(document.body, NodeFilter.SHOW_TEXT);
-  const found = [];
-  while (texts.nextNode()) {
-    const { parentElement: element, data } = texts.currentNode;
-    if (!data.trim() || element.tagName === "title") continue;
-    const style = getComputedStyle(element);
-    const ink = luminance(element.closest("svg") ? style.fill : style.color);
-    const contrast = Math.max(ink, paper) / Math.min(ink, paper);
-    if (contrast < 4.5) found.push([data, contrast]);
-  }
-  return found;
-}
-"""
 
 
 #: All parts of the names in the table that are not in one line. An address may break before its port only.
@@ -77,29 +53,6 @@ def served(member: Flock) -> Iterator[str]:
         yield f"http://{server.address}/"
     finally:
         server.close()
-
-
-@contextmanager
-def opened(browser: Browser, url: str, **options: Any) -> Iterator[Page]:
-    """A tab that must not report an error, or ask another host."""
-    from playwright.sync_api import Request
-
-    problems: list[str] = []
-
-    def check(request: Request) -> None:
-        if not request.url.startswith(("http://127.0.0.1:", "data:")):
-            problems.append(request.url)
-
-    with browser.new_context(**options) as context:
-        context.set_default_timeout(120_000)  # a busy machine needs long for thousands of events
-        page = context.new_page()
-        page.on("request", check)
-        page.on("pageerror", lambda error: problems.append(str(error)))
-        page.on("console", lambda message: problems.append(message.text))
-        page.goto(url)
-        page.wait_for_selector("tbody tr")
-        yield page
-    assert problems == []
 
 
 def shows(page: Page, title: str) -> None:

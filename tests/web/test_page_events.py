@@ -14,8 +14,8 @@ import flocktime.stream as fs
 from flocktime import Clock, EventBuffer
 from flocktime.web import EventFeed, LivePage
 from tests.servers import served
-from tests.unit.flocks import until
-from tests.web.test_page import MARKUP, PALE, opened
+from tests.waiting import until
+from tests.web.pages import MARKUP, PALE, opened
 
 if TYPE_CHECKING:
     from playwright.sync_api import Browser, Page

@@ -6,20 +6,20 @@ import os
 import signal
 import socket
 import subprocess
-import sys
 import time
 from contextlib import ExitStack
 from pathlib import Path
 
 import pytest
 
+from tests.backends import needs_compiled_backend
 from tests.campaigns.common.figures import Figure, quantile
 from tests.campaigns.common.processes import ROOT, HarnessError
 from tests.campaigns.flock.capture import Datagram, PacketCapture
 from tests.campaigns.flock.cluster import Instant, MemberConfig, TestCluster
 from tests.campaigns.flock.namespaces import Hosts, available
 from tests.campaigns.flock.oscillator import raw_ns
-from tests.support import needs_compiled_backend
+from tests.interpreters import Python
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
@@ -66,8 +66,10 @@ def test_a_failed_measurement_leaves_no_process() -> None:
 def test_a_killed_harness_leaves_no_process() -> None:
     """Members end with the process that started them, even if that is killed."""
     path = os.pathsep.join([str(ROOT), *filter(None, [os.environ.get("PYTHONPATH")])])
-    harness = subprocess.Popen(
-        [sys.executable, "-P", "-c", ABANDONED],
+    harness = Python(
+        "-P",
+        "-c",
+        ABANDONED,
         stdin=subprocess.PIPE,
         stdout=subprocess.PIPE,
         env={**os.environ, "PYTHONPATH": path},

@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from flocktime.testing import SkewedSource
+from tests.backends import needs_compiled_backend
 from tests.campaigns.flock.cluster import Instant, MemberConfig, TestCluster
 from tests.campaigns.flock.oscillator import mapped, raw_ns
-from tests.support import needs_compiled_backend
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]
 

@@ -6,7 +6,6 @@ import json
 import signal
 import socket
 import sqlite3
-import time
 from collections.abc import Callable
 from contextlib import closing, suppress
 from pathlib import Path
@@ -16,14 +15,11 @@ from urllib.parse import urlencode
 from tests.campaigns.common.processes import TIMEOUT_S, ChildProcess, HarnessError
 from tests.campaigns.pipeline.judging import Window
 from tests.redis_streams.server import Server
+from tests.waiting import until
 
 
 def wait_for(what: str, condition: Callable[[], object]) -> None:
-    deadline = time.monotonic() + TIMEOUT_S
-    while not condition():
-        if time.monotonic() > deadline:
-            raise HarnessError(f"waited {TIMEOUT_S:g} s for {what}")
-        time.sleep(0.1)
+    until(condition, lambda: f"waited for {what}", pause_s=0.1)
 
 
 def terminate(child: ChildProcess) -> None:

@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import os
 import signal
-import subprocess
 import sys
 import tempfile
 import threading
@@ -20,6 +19,7 @@ from typing import TYPE_CHECKING
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 from tests.campaigns.host_page.serving import SETTINGS, served
+from tests.interpreters import run_python
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -141,7 +141,7 @@ def measure(*, requests: int, filter: str) -> Table:
     prefix = (
         [] if filter == "none" else [sys.executable, "-P", str(Path(__file__).with_name("system_calls.py")), filter]
     )
-    if subprocess.run([*prefix, sys.executable, "-c", ""], check=False).returncode:
+    if run_python("-c", "", prefix=prefix, check=False).returncode:
         raise HarnessError(f"cannot filter system calls with --filter={filter}")
     for name, server in SERVERS.items():
         with tempfile.TemporaryDirectory() as directory, tempfile.TemporaryFile("w+") as errors:

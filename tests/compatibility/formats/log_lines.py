@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import logging
-import subprocess
-import sys
 from contextlib import closing
 from pathlib import Path
 
@@ -12,6 +10,7 @@ import structlog
 
 from flocktime.integrations.logging import stamp_logs, structlog_processor
 from tests.compatibility.programs import Results, manual_clock
+from tests.interpreters import run_python
 
 #: The first format has no timestamp, so its lines get a prefix.
 FORMATS = {
@@ -40,5 +39,4 @@ def read(folder: Path) -> Results:
     names = sorted(file.name for file in folder.iterdir())
     for name in names:
         yield f"raw {name}", (folder / name).read_text()
-    command = [sys.executable, "-P", "-m", "flocktime", "merge", *names]
-    yield "merged", subprocess.check_output(command, cwd=folder, text=True)
+    yield "merged", run_python("-P", "-m", "flocktime", "merge", *names, cwd=folder).stdout

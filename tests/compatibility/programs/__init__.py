@@ -8,14 +8,13 @@ from __future__ import annotations
 
 import os
 import pickle
-import subprocess
-import sys
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from typing import Any
 
 from flocktime import Clock, Timestamp
 from flocktime.testing import ManualSource
+from tests.interpreters import run_python
 
 Results = Iterator[tuple[str, object]]
 
@@ -51,9 +50,7 @@ def in_new_process(*parts: Callable[[], Results]) -> Results:
     )
     variables = {f"FLOCKTIME_{name}" for name in ("PEERS", "KEY", "PAGE", "LISTEN", "WAIT")}
     environment = {name: value for name, value in os.environ.items() if name not in variables}
-    command = [sys.executable, "-P", "-c", code]
-    done = subprocess.run(command, input=pickle.dumps(parts), env=environment, capture_output=True, check=False)
-    assert done.returncode == 0, done.stderr.decode()
+    done = run_python("-P", "-c", code, text=False, input=pickle.dumps(parts), env=environment)
     yield from pickle.loads(done.stdout)
 
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import json
-import subprocess
-import sys
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -13,6 +11,7 @@ from tempfile import TemporaryDirectory
 from flocktime.replay import read_log, replay
 from tests.compatibility import traces
 from tests.compatibility.programs import Results, attempt, attributes
+from tests.interpreters import run_python
 
 LOG = """\
 2026-03-01 12:00:00.100 asks for stock
@@ -84,6 +83,6 @@ def tail_latency() -> Results:
 
 def merge_with_a_time_format() -> Results:
     with _file("first done=260301.1200\nthird done=260301.1202\n") as one, _file("second done=260301.1201\n") as other:
-        command = [sys.executable, "-P", "-m", "flocktime", "merge", "--time-format", "done=%y%m%d.%H%M", one, other]
-        output = subprocess.run(command, capture_output=True, text=True, check=True).stdout
+        command = ["-P", "-m", "flocktime", "merge", "--time-format", "done=%y%m%d.%H%M", one, other]
+        output = run_python(*command).stdout
     yield "order", [line.split()[-2] for line in output.splitlines()]

@@ -7,8 +7,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import node
-from tests.support import needs_compiled_backend
 from tests.unit.flocks import flocks
 
 HERE = Path(__file__).parent

@@ -24,7 +24,7 @@ from flocktime.testing import ManualSource
 from tests.processes.children import forked
 from tests.processes.page import work
 from tests.processes.page.work import assert_one_clock, in_order, now_after_refusals
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 CHILDREN, EACH = 3, 10_000
 UNPRIVILEGED = 65_534

@@ -27,7 +27,7 @@ from flocktime.testing import ManualSource, SkewedSource
 from tests.campaigns.host_page.records import memory
 from tests.processes.children import forked
 from tests.processes.page.work import now_after_refusals
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 POLICIES = ("block", "extend", "error")
 #: Longer than every lease here.

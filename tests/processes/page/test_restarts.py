@@ -12,7 +12,7 @@ from flocktime import Clock, PageError, Timestamp
 from flocktime.testing import ManualSource
 from tests.campaigns.host_page.records import memory
 from tests.processes.children import forked
-from tests.support import NOW_US
+from tests.stamps import NOW_US
 
 HOUR_US = 3_600_000_000
 

@@ -3,17 +3,16 @@
 from __future__ import annotations
 
 import multiprocessing
-import subprocess
-import sys
 from pathlib import Path
 
 import pytest
 
 from flocktime import Clock
 from tests.campaigns.host_page.serving import ask, gunicorn, served, uvicorn
+from tests.interpreters import Python, environment, run_python
 from tests.processes.page import work
 from tests.processes.page.work import assert_one_clock, in_order
-from tests.support import ROOT, environment
+from tests.repository import ROOT
 
 REQUESTS = 600
 TIMEOUT_S = 60
@@ -65,18 +64,14 @@ def test_celery(page: Path, member: str, tmp_path: Path) -> None:
     """So do the processes of Celery's prefork pool, which inherit the clock, and the process that sends them tasks."""
     pytest.importorskip("celery", reason="celery is not installed")
     variables = environment(HOST_PAGE=str(page), CELERY_FOLDER=str(tmp_path))
-    script = [sys.executable, "-P", "-m", "tests.processes.page.celery_client"]
     worker = [
-        sys.executable, "-P", "-m", "celery", "--quiet", "--app", "tests.processes.page.celery_app",
+        "-P", "-m", "celery", "--quiet", "--app", "tests.processes.page.celery_app",
         "worker", "--pool", "prefork", "--concurrency", "3", "--loglevel", "error",
         "--without-gossip", "--without-mingle", "--without-heartbeat",
     ]  # fmt: skip
-    pool = subprocess.Popen(worker, cwd=ROOT, env=variables)
+    pool = Python(*worker, cwd=ROOT, env=variables)
     try:
-        done = subprocess.run(
-            script, cwd=ROOT, env=variables, capture_output=True, text=True, timeout=TIMEOUT_S, check=False
-        )
-        assert done.returncode == 0, done.stderr
+        done = run_python("-P", "-m", "tests.processes.page.celery_client", cwd=ROOT, env=variables)
     finally:
         pool.terminate()
         pool.wait(TIMEOUT_S)

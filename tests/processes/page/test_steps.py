@@ -18,7 +18,8 @@ from flocktime import Clock, Flock
 from flocktime.cli.inspect.host_page import Moment, as_text, describe
 from flocktime.testing import ManualSource, SkewedSource
 from tests.processes.children import forked
-from tests.unit.flocks import flocks, until
+from tests.unit.flocks import flocks
+from tests.waiting import until
 
 STEP_SINCE_AT = 528
 STEERING_AT, STEERING_SIZE = 264, 240

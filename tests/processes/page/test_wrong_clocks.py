@@ -7,7 +7,6 @@ from __future__ import annotations
 
 import os
 import signal
-import subprocess
 import sys
 import time
 from pathlib import Path
@@ -17,8 +16,8 @@ import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime.testing import SkewedSource
+from tests.interpreters import environment, run_python
 from tests.processes.children import forked
-from tests.support import environment
 
 LEASE_S = 3.0
 #: OS clocks show any time between 1970 and 2112.
@@ -105,7 +104,6 @@ def test_nor_do_they_in_sandboxes(page: Path, tmp_path: Path, rng: Random, campa
     sandbox = ["sh", "-c", SANDBOX, "sandbox", str(page.parent), state, " ".join(_may_be_hidden("/tmp", "/var/tmp"))]
     for _ in range(200 if campaign else 10):
         service = [
-            sys.executable,
             "-P",
             "-c",
             SERVICE,
@@ -113,8 +111,7 @@ def test_nor_do_they_in_sandboxes(page: Path, tmp_path: Path, rng: Random, campa
             str(rng.random() < 0.5),
             f"{state}/{page.name}",
         ]
-        command = ["unshare", "--mount", *sandbox, *service]
-        done = subprocess.run(command, capture_output=True, text=True, env=environment(), check=False)
+        done = run_python(*service, prefix=["unshare", "--mount", *sandbox], check=False)
         if "mount" in done.stderr:
             pytest.skip(f"private mounts are refused: {done.stderr.strip()}")
         assert done.returncode == 0, done.stderr

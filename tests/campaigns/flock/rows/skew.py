@@ -14,6 +14,7 @@ from tests.campaigns.common.processes import HarnessError
 from tests.campaigns.flock.cluster import TestCluster, member_configs, pause
 from tests.campaigns.flock.compared import add_synchronised, compare
 from tests.campaigns.flock.relay import Conditions, relay
+from tests.interpreters import Python
 
 if TYPE_CHECKING:
     from collections.abc import Iterator
@@ -115,7 +116,7 @@ def settled(cluster: TestCluster, settle_s: float) -> float:
 @contextmanager
 def _busy() -> Iterator[None]:
     """Run a busy process."""
-    process = subprocess.Popen([sys.executable, "-c", COMPUTE], stdin=subprocess.PIPE)
+    process = Python("-c", COMPUTE, stdin=subprocess.PIPE)
     try:
         yield
     finally:
