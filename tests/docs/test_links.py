@@ -1,4 +1,4 @@
-"""Links and paths lead somewhere: in the documents, and in docstrings, comments and error messages."""
+"""Links and paths in documents, docstrings, comments and error messages lead somewhere, and the manual stays short."""
 
 from __future__ import annotations
 
@@ -15,6 +15,8 @@ FOLDERS = ("benches", "docs", "examples", "python", "rust", "tests", "tools")
 BUILT = {".venv", "node_modules", "target"}
 #: These name the documents of earlier releases and of another project.
 FOREIGN = {"tests/compatibility/test_examples.py", "python/flocktime/_common/clockbound.py"}
+#: The limit for all pages in ``docs/`` together.
+MOST_WORDS = 64_000
 
 
 def files(*suffixes: str) -> list[Path]:
@@ -90,3 +92,13 @@ def test_pages_that_the_code_names() -> None:
 def test_sections_that_releases_name(page: str, heading: str) -> None:
     """A section to which a released version sends its reader keeps its page and its heading, whatever today's code says."""
     assert heading in headings(ROOT / page)
+
+
+def test_length_of_the_manual() -> None:
+    """The manual stays within its limit of words, as ``wc -w`` counts them in a UTF-8 locale."""
+    words = sum(len(page.read_text(encoding="utf-8").split()) for page in (ROOT / "docs").rglob("*.md"))
+    assert words <= MOST_WORDS, (
+        f"docs/ has {words:,} words, and the limit is {MOST_WORDS:,}. Do not raise the limit, and do not compress "
+        "sentences. Delete whole facts that another page, a docstring, --help or an error message already states, "
+        'or move the edge cases of a call to its docstring. See "Documentation" in CONTRIBUTING.md.'
+    )
