@@ -12,9 +12,10 @@ MUCH_LATER_MS = LOG[-1][0]
 
 
 @pytest.mark.parametrize("restarts", [False, True])
-def test_an_emptied_partition_omits_nothing(query, restarts):
-    """That holds even if its first messages arrive during a restart."""
-    partition = resumed(query, LOG[:1], low=1)
+def test_an_emptied_partition_omits_nothing(query, restarts, caplog):
+    """That holds even if its first messages arrive during a restart, which also changes the query."""
+    partition = resumed(paths(gap=3) if restarts else query, LOG[:1], low=1)
+    assert "can be incomplete" in caplog.text
     [checkpoint] = partition._pass_to(1)
     assert partition._is_progress(checkpoint)
     if restarts:
