@@ -112,17 +112,18 @@ fn overtaken_headers_are_no_replays() {
     for _ in 0..3 {
         call(&mut cluster, 0, 1, "server");
     }
-    let texts: Vec<_> = (0..300).map(|_| header(&mut cluster, 0, "server")).collect();
+    let texts: Vec<_> = (0..600).map(|_| header(&mut cluster, 0, "server")).collect();
     for text in texts.iter().rev() {
         accept(&mut cluster, 1, text).unwrap();
         let response = reply(&mut cluster, 1, text).unwrap();
         accept(&mut cluster, 0, &response).unwrap();
     }
     assert_eq!(cluster.members[1].counters().replayed, 0);
-    assert_eq!(accept(&mut cluster, 1, &texts[299]), Err(HeaderRefusal::Replayed));
+    assert_eq!(accept(&mut cluster, 1, &texts[599]), Err(HeaderRefusal::Replayed));
     for _ in 0..1100 {
         call(&mut cluster, 0, 1, "server");
     }
+    assert_eq!(cluster.members[1].report().peers.len(), 1);
     let before = cluster.members[1].counters();
     for text in &texts {
         assert_ne!(accept(&mut cluster, 1, text), Ok(true));
