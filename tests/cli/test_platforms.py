@@ -131,7 +131,8 @@ def test_files_of_a_node_as_windows_writes_them(encoding: str, tmp_path: Path, m
 def test_ctrl_c_interrupts_a_long_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     """On Windows, the signal does not wake a thread that waits for a lock, and such a wait cannot last for 50 days."""
     buffer = EventBuffer(4)
+    pop = buffer.pop if sys.platform == "win32" else buffer._pop_waiting  # Only on Windows, pop always waits in Python.
     monkeypatch.setattr(sys, "platform", "win32")
     with pytest.raises(KeyboardInterrupt):
         threading.Timer(0.2, signal.raise_signal, [signal.SIGINT]).start()
-        buffer.pop(timeout=timedelta(days=60))
+        pop(timeout=timedelta(days=60))

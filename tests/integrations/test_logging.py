@@ -600,9 +600,8 @@ def test_it_writes_what_a_file_handler_writes(situation: str, overflow: str, tmp
     if "fork" in situation and not hasattr(os, "fork"):
         pytest.skip("this platform does not fork")
     program = f"{BESIDE_A_FILE_HANDLER}{SITUATIONS[situation]}\nlog('after it')"
-    settings = {"cwd": tmp_path, "env": environment(OVERFLOW=overflow), "timeout": TIMEOUT_S}
     command = ["-W", "ignore:This process", "-c", program]  # is multi-threaded, warns a fork
-    ended = run_python(*command, **settings)  # type: ignore[call-overload]
+    ended = run_python(*command, cwd=tmp_path, env=environment(OVERFLOW=overflow))
     plain, buffered = ((tmp_path / name).read_text().splitlines() for name in ("plain.log", "buffered.log"))
     assert (buffered, ended.stderr) == (plain, "")
     assert len(plain) >= 2

@@ -66,6 +66,9 @@ def test_a_kafka_job_that_starts_during_a_scrape(monkeypatch: pytest.MonkeyPatch
         def __init__(self) -> None:
             self.partitions = {0: SimpleNamespace(position=3, end=10, ready=3)}
 
+        def refresh_ends(self) -> None:
+            running.add(Reader())
+
         @property
         def topic(self) -> str:
             running.add(Reader())

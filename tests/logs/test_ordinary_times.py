@@ -186,3 +186,9 @@ def test_short_offsets_and_spanish_afternoons_are_applied(time, form, utc, has_f
     lines = [f"{before} before", f"2026-03-13 {time} INFO paid", f"{after} after"]
     options = ["--time-format", f"%F {form}"] if has_format else []
     assert merge("--no-prefix", *options, web=lines[1:2], stock=lines[::2])[:2] == (0, text_of(lines))
+
+
+def test_a_process_id_after_a_zone_is_no_offset(merge) -> None:
+    """PostgreSQL writes such lines with the prefix ``%t-%p-``."""
+    lines = ["2026-03-01 05:10:00 UTC-7-LOG: first", "2026-03-01 05:10:01 UTC second"]
+    assert merge("--no-prefix", db=lines[:1], web=lines[1:])[:2] == (0, text_of(lines))

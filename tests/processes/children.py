@@ -63,11 +63,13 @@ def interrupt(work: Callable[[int], Any], handle: Callable[[int], Any], times: i
         if handled % 10 == 0:
             signal.setitimer(signal.ITIMER_REAL, 0.000_01)
         handle(handled)
-        signal.setitimer(signal.ITIMER_REAL, 0.000_2 if handled < times else 0)
+        signal.setitimer(signal.ITIMER_REAL, 0.000_2 if handled < times else 0, 1)
 
     take_the_alarm()
     signal.signal(signal.SIGALRM, handler)
-    signal.setitimer(signal.ITIMER_REAL, 0.000_2)
+    signal.setitimer(
+        signal.ITIMER_REAL, 0.000_2, 1
+    )  # The alarm repeats after a second, in case its handler has not run.
     while handled < times:
         work(handled)
 

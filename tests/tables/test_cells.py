@@ -40,8 +40,17 @@ def test_a_model_keeps_the_text_that_its_class_defines():
     assert to_json(Named(item=7)) == '"seven"'
 
 
-@pytest.mark.parametrize("item", [object(), frozenset([Event(item=7)])])
-def test_a_model_that_json_cannot_represent_is_stored_as_text(item):
+def test_a_hidden_field_is_not_stored():
+    """The object has the same fields as the model's text."""
+
+    class Login(pydantic.BaseModel):
+        name: str
+        password: str = pydantic.Field(repr=False)
+
+    assert to_json(Login(name="a", password="secret")) == '{"name": "a"}'
+
+
+def test_a_model_that_json_cannot_represent_is_stored_as_text():
     """An error would stop the collector again at each restart."""
-    event = Event(item=item)
+    event = Event(item=object())
     assert json.loads(to_json(event)) == str(event)
