@@ -1,6 +1,7 @@
 """How a table encodes pydantic models."""
 
 import json
+from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
 
@@ -48,6 +49,19 @@ def test_a_hidden_field_is_not_stored():
         password: str = pydantic.Field(repr=False)
 
     assert to_json(Login(name="a", password="secret")) == '{"name": "a"}'
+
+
+def test_a_model_with_a_cycle_or_a_masked_part_is_stored_as_text():
+    """JSON would never end, or would reveal a secret."""
+
+    @dataclass
+    class Login:
+        password: str = field(repr=False)
+
+    cyclic = Event(item=[])
+    cyclic.item.extend([Event(item=cyclic), Event(item=cyclic)])
+    for event in cyclic, Event(item=Login("secret")):
+        assert json.loads(to_json(event)) == str(event)
 
 
 def test_a_model_that_json_cannot_represent_is_stored_as_text():
