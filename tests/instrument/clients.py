@@ -14,7 +14,6 @@ import aiohttp
 import httpx
 import requests
 import urllib3
-from tornado.httpclient import HTTPClient
 
 from flocktime import Clock, Timestamp, instrument
 from flocktime.integrations.aiohttp import client_middleware
@@ -119,5 +118,7 @@ def check_strangers(web_server, framework, set_up):
 
 
 def with_tornado(url):
+    from tornado.httpclient import HTTPClient  # The quick tests run without this package.
+
     with closing(HTTPClient()) as client:
         return client.fetch(url, raise_error=False, request_timeout=60).code
