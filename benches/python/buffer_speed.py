@@ -59,7 +59,7 @@ BARS = (
     Bar(STAMPED, 0.95),
     Bar(GIVEN, 1.2),
     Bar(DELAYED, None),
-    Bar(WAITING, 1.5),
+    Bar(WAITING, 1.15),
     Bar(DRAINED, 3.0, faster=True),
     Bar(CONSUMED, None, faster=True),
 )
