@@ -1,7 +1,7 @@
 """The Redis pipeline under kills, terminations and lost replies: each acknowledged event is counted once.
 
 Services with skewed clocks write to Redis with ``appendfsync always``, and the table's database is restored from a backup. No
-effect may precede its cause.
+effect may precede its cause, and each flushed event must be in a window or an aside.
 
 Takes 9 min. Needs redis-server 7, the packages redis, gunicorn and gevent.
 """
