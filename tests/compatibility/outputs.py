@@ -104,6 +104,8 @@ def outputs_of_core() -> Surface:
             events += [json.loads(line) for line in node.stdout]
     with flocktime.Flock(name="orders") as flock:
         headers = _headers(flock, to="stock")
+    # After 30 simulated seconds, every key has a value. The whole scenarios take most of a minute in a debug build.
+    simulations = [_json("sim", "--json", f"--scenario={each}", "--seconds=30") for each in ("lan-8", "runaway-4")]
     return {
         "headers of a flock": headers,
         "GET": dict.fromkeys(routes),
@@ -112,7 +114,7 @@ def outputs_of_core() -> Surface:
         "status --json": _keys([FULL.as_dict(), json.loads(status)]),
         "node --json": _keys(events),
         "inspect --json PAGE": _keys(json.loads(inspected)),
-        "sim --json": _keys([_json("sim", "--json", f"--scenario={each}") for each in ("lan-8", "runaway-4")]),
+        "sim --json": _keys(simulations),
     }
 
 
