@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 import sqlite3
 import threading
+import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -48,7 +49,7 @@ class Followed:
         broker.create(name, 2)
 
     @contextmanager
-    def running(self, **options: Any) -> Iterator[Callable[[Callable[[], object]], None]]:
+    def running(self, query: fs.Query = QUERY, **options: Any) -> Iterator[Callable[[Callable[[], object]], None]]:
         """Follow in a thread. Yields a function that waits for a condition, and fails if the collector has ended."""
 
         def wait(condition: Callable[[], object]) -> None:
@@ -57,7 +58,7 @@ class Followed:
 
         config, stop = {"bootstrap.servers": self.broker.address, "group.id": self.name}, threading.Event()
         with fs.Table(self.file, "counts") as table, ThreadPoolExecutor(1) as thread:
-            collector = thread.submit(table.follow, results(QUERY, config, self.name, stop=stop, **options))
+            collector = thread.submit(table.follow, results(query, config, self.name, stop=stop, **options))
             try:
                 wait(lambda: self.database.execute("SELECT 1 FROM sqlite_master WHERE name = 'counts'").fetchall())
                 yield wait
@@ -145,3 +146,22 @@ def test_silence_advances_only_idle_until(broker: Broker, topic: Followed) -> No
         broker.send(topic.name, events[50:])
         wait(lambda: topic.counts() == truth(events))
     assert topic.progress("late") == 0
+
+
+def test_a_shorter_delay_claims_no_window_without_its_row(broker: Broker, topic: Followed) -> None:
+    """The windows that the earlier query kept open are due at once, but get their rows only after the replay."""
+    events = skewed_log(100)
+    broker.send(topic.name, events)
+    patient = fs.Stream(time="at", unit="ms", max_delay=600, max_lead=5).window(fs.Tumbling(SIZE_MS / 1000), by="key")
+    with topic.running(patient.agg(n=fs.count())) as wait:
+        wait(lambda: topic.committed() == 100)
+    topic.database.executescript("""
+        DELETE FROM counts;
+        CREATE TABLE claims (until, rows);
+        CREATE TRIGGER note AFTER UPDATE OF details ON flocktime_progress WHEN NEW.partition = 0
+        BEGIN INSERT INTO claims SELECT NEW.complete_until, count(*) FROM counts; END""")
+    with topic.running(decode=lambda value: time.sleep(0.01) or json.loads(value)) as wait:
+        wait(lambda: topic.counts() == truth(events))
+    for until_text, rows in topic.database.execute("SELECT * FROM claims WHERE until IS NOT NULL"):
+        until_ms = 1000 * datetime.fromisoformat(until_text).timestamp()
+        assert rows >= sum(start + SIZE_MS <= until_ms for _, start in truth(events))

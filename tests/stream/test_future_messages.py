@@ -128,6 +128,7 @@ def test_the_first_message_is_from_the_future(is_whole: bool) -> None:
 def test_commits_without_limits_keep_their_format() -> None:
     """The checksum is a further number at the end, which earlier releases ignore."""
     assert str(Commit.parse("flocktime/1 id 1 2 3 4", "")) == "flocktime/1 id 1 2 3 4"
+    assert str(Commit.parse("flocktime/1 id 1", "")) == "flocktime/1 id 1"
     assert Commit.parse("flocktime/1 id 1 2 3 4 5 6", "") == Commit("id", 1, 2, 3, 4, 5)
 
 

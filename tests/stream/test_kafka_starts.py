@@ -23,6 +23,12 @@ def test_an_emptied_partition_omits_nothing(query, restarts, caplog):
     assert [pane.value["steps"] for pane in partition.feed(messages(LOG)[1:])] == [[1000, 1002], [1003]]
 
 
+def test_an_emptied_partition_omits_nothing_after_a_reset(query):
+    """``RecordsDeleted`` advises that reset, which commits an offset without metadata."""
+    partition = resumed(query, LOG[:1], (1, ""), low=1)
+    assert [pane.value["steps"] for pane in partition.feed(messages(LOG)[1:])] == [[1000, 1002], [1003]]
+
+
 def test_an_omitted_window_gets_one_aside_while_its_partition_is_idle(query):
     """Neither the next silence nor the closing message repeats the aside."""
     partition, sent = resumed(query, LOG, low=1), messages(LOG)

@@ -1,6 +1,7 @@
 """How a table encodes pydantic models."""
 
 import json
+from collections import deque
 from dataclasses import dataclass, field
 from decimal import Decimal
 from typing import Any
@@ -60,7 +61,7 @@ def test_a_model_with_a_cycle_or_a_masked_part_is_stored_as_text():
 
     cyclic = Event(item=[])
     cyclic.item.extend([Event(item=cyclic), Event(item=cyclic)])
-    for event in cyclic, Event(item=Login("secret")):
+    for event in cyclic, Event(item=Login("secret")), Event(item=deque([Login("secret")])):
         assert json.loads(to_json(event)) == str(event)
 
 

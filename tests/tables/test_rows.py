@@ -2,8 +2,11 @@
 
 import doctest
 import math
+import sqlite3
+import threading
 from collections import deque
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 from dataclasses import make_dataclass
 from datetime import timedelta, timezone
 from decimal import Decimal
@@ -14,6 +17,8 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime import Timestamp
+from flocktime.stream._table.pending import LENGTH_PER_STATEMENT, Pending
+from flocktime.stream._table.statements import UPSERT
 from tests.tables.storage import START, pane
 
 INJECTION = "'); DROP TABLE results; -- %s %(key)s {table} :key $$ \\"
@@ -190,6 +195,29 @@ def test_partial_rows_are_reported_once(database, partition, key, minute, warnin
     for _ in range(2):
         other.write((partition, [pane(key, minute)]))
     assert ["partial rows" in each and "on purpose" in each for each in caplog.messages] == [True] * warnings
+
+
+def test_large_values_make_short_statements():
+    """Quoting 500 large values at once could take longer than PostgreSQL lets a transaction be idle."""
+    pending = Pending(0, "test")
+    for key in range(3):
+        pending.add(pane(key, text="x" * LENGTH_PER_STATEMENT))
+    assert [len(rows) for statement, rows in pending.in_bulk() if statement == UPSERT] == [1, 1, 1]
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_opening_outlasts_a_short_read(database, monkeypatch):
+    """Without WAL, a cursor that the program opens afterwards would block each write."""
+    monkeypatch.setattr("flocktime.stream._table.databases.READERS_S", 10**6)
+    database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
+    with closing(sqlite3.connect(database.url, check_same_thread=False)) as dashboard:
+        reader = threading.Timer(0.1, dashboard.execute("SELECT * FROM events").close)
+        reader.start()
+        table = database.table()
+        reader.join()
+    for (key,) in database.connection.execute("SELECT * FROM events"):
+        table.write(pane(key))
+    assert database.keys() == ["a", "b", "c"]
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)

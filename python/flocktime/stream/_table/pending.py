@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
@@ -11,6 +12,8 @@ from flocktime.stream._table.cells import key_id
 from flocktime.stream.outcomes import Pane
 
 ROWS_PER_STATEMENT: Final = 500
+#: Quoting more characters of values could take so long that PostgreSQL ends the idle transaction.
+LENGTH_PER_STATEMENT: Final = 5_000_000
 #: The start and the end of a window.
 Bounds = tuple[object, object]
 
@@ -80,9 +83,11 @@ class Pending:
         for row, obsolete in self._rows():
             rows.append(row)
             places += obsolete
+        longest = max((len(row["value"]) for row in rows), default=1)
+        count = min(ROWS_PER_STATEMENT, math.ceil(LENGTH_PER_STATEMENT / longest))
         for statement, values in (sql.DELETE_WINDOW, places), (sql.DELETE_COVERED, rows), (sql.UPSERT, rows):
-            for first in range(0, len(values), ROWS_PER_STATEMENT):
-                yield statement, values[first : first + ROWS_PER_STATEMENT]
+            for first in range(0, len(values), count):
+                yield statement, values[first : first + count]
 
     def _rows(self) -> Iterator[tuple[sql.Values, list[sql.Values]]]:
         """Each row to write, and the rows to delete before it."""

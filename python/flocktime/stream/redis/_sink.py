@@ -50,4 +50,5 @@ class CallerSink:
         """The caller has already stored its panes."""
 
     def save(self, engine: Engine, place: Place) -> Steps[None]:
-        yield from self._checkpoints.save(self._checkpoints.state_of(engine), place)
+        """Remove the mark of ``follow``, which would still fit if this loop has only delivered waiting panes."""
+        yield from self._checkpoints.save(self._checkpoints.state_of(engine), place, followed="")
