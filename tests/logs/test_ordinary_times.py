@@ -188,7 +188,16 @@ def test_short_offsets_and_spanish_afternoons_are_applied(time, form, utc, has_f
     assert merge("--no-prefix", *options, web=lines[1:2], stock=lines[::2])[:2] == (0, text_of(lines))
 
 
-def test_a_process_id_after_a_zone_is_no_offset(merge) -> None:
-    """PostgreSQL writes such lines with the prefix ``%t-%p-``."""
-    lines = ["2026-03-01 05:10:00 UTC-7-LOG: first", "2026-03-01 05:10:01 UTC second"]
-    assert merge("--no-prefix", db=lines[:1], web=lines[1:])[:2] == (0, text_of(lines))
+@pytest.mark.parametrize(
+    ("rest", "options"),
+    [
+        ("UTC-7-LOG:", []),
+        ("UTC-1234 LOG:", ["--time-format", "%F %T %Z"]),
+        ("UTC-10.0.0.5(5432) LOG:", ["--time-format", "%F %T %Z"]),
+        ("P. M. Smith", []),
+    ],
+)
+def test_the_message_after_a_time_does_not_move_it(rest, options, merge) -> None:
+    """PostgreSQL's prefix can put a process id or an address after the zone, and a message can begin with initials."""
+    lines = [f"2026-03-01 05:10:00 {rest} first", "2026-03-01 05:10:01 UTC second"]
+    assert merge("--no-prefix", *options, db=lines[:1], web=lines[1:])[:2] == (0, text_of(lines))
