@@ -5,7 +5,6 @@ from __future__ import annotations
 import json
 import sqlite3
 import threading
-import time
 from collections import Counter
 from collections.abc import Callable, Iterator
 from concurrent.futures import ThreadPoolExecutor
@@ -148,7 +147,7 @@ def test_silence_advances_only_idle_until(broker: Broker, topic: Followed) -> No
     assert topic.progress("late") == 0
 
 
-def test_a_shorter_delay_claims_no_window_without_its_row(broker: Broker, topic: Followed) -> None:
+def test_a_shorter_delay_claims_no_window_without_its_row(broker: Broker, topic: Followed, monkeypatch: Any) -> None:
     """The windows that the earlier query kept open are due at once, but get their rows only after the replay."""
     events = skewed_log(100)
     broker.send(topic.name, events)
@@ -160,7 +159,8 @@ def test_a_shorter_delay_claims_no_window_without_its_row(broker: Broker, topic:
         CREATE TABLE claims (until, rows);
         CREATE TRIGGER note AFTER UPDATE OF details ON flocktime_progress WHEN NEW.partition = 0
         BEGIN INSERT INTO claims SELECT NEW.complete_until, count(*) FROM counts; END""")
-    with topic.running(decode=lambda value: time.sleep(0.01) or json.loads(value)) as wait:
+    monkeypatch.setattr("flocktime.stream._table.progress.HEARTBEAT_S", 0)
+    with topic.running() as wait:
         wait(lambda: topic.counts() == truth(events))
     for until_text, rows in topic.database.execute("SELECT * FROM claims WHERE until IS NOT NULL"):
         until_ms = 1000 * datetime.fromisoformat(until_text).timestamp()
