@@ -27,7 +27,10 @@ def settings_of(url) -> dict:
     """The entry of ``DATABASES`` for a URL of SQLAlchemy."""
     backend = {"sqlite": "sqlite3", "mariadb": "mysql"}.get(url.get_backend_name(), url.get_backend_name())
     host = url.query.get("host") or url.query.get("unix_socket") or ""
-    return {"ENGINE": f"django.db.backends.{backend}", "NAME": url.database, "USER": url.username or "", "HOST": host}
+    entry = {"ENGINE": f"django.db.backends.{backend}", "NAME": url.database, "USER": url.username or "", "HOST": host}
+    if "timeout" in url.query:
+        entry["OPTIONS"] = {"timeout": float(url.query["timeout"])}
+    return entry
 
 
 def add_database(url, **options) -> str:

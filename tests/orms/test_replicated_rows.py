@@ -40,7 +40,11 @@ def beside(orm):
     """A function that runs ``work(site)`` in another thread, with a connection of its own to the database of a site."""
 
     def run(site, work):
-        other = SITES[orm](site.url, clock=site.clock)
+        url = site.url
+        if url.get_backend_name() == "sqlite":
+            # SQLite's lock has no queue, so a writer can wait until all other writers have finished.
+            url = url.update_query_dict({"timeout": str(PATIENCE_S)})
+        other = SITES[orm](url, clock=site.clock)
         try:
             return work(other)
         finally:
