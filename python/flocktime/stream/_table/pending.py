@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import math
 from collections.abc import Iterator
 from functools import cache
 from typing import Final, NamedTuple
@@ -83,11 +82,9 @@ class Pending:
         for row, obsolete in self._rows():
             rows.append(row)
             places += obsolete
-        longest = max((len(row["value"]) for row in rows), default=1)
-        count = min(ROWS_PER_STATEMENT, math.ceil(LENGTH_PER_STATEMENT / longest))
         for statement, values in (sql.DELETE_WINDOW, places), (sql.DELETE_COVERED, rows), (sql.UPSERT, rows):
-            for first in range(0, len(values), count):
-                yield statement, values[first : first + count]
+            for chunk in _chunks(values):
+                yield statement, chunk
 
     def _rows(self) -> Iterator[tuple[sql.Values, list[sql.Values]]]:
         """Each row to write, and the rows to delete before it."""
@@ -99,6 +96,19 @@ class Pending:
             if is_rewound:
                 obsolete.append(row)
             yield row, obsolete
+
+
+def _chunks(rows: list[sql.Values]) -> Iterator[list[sql.Values]]:
+    """Divide rows among statements. A chunk ends with the row that reaches either limit."""
+    chunk, length = [], 0
+    for row in rows:
+        chunk.append(row)
+        length += len(row.get("value", ""))
+        if len(chunk) == ROWS_PER_STATEMENT or length >= LENGTH_PER_STATEMENT:
+            yield chunk
+            chunk, length = [], 0
+    if chunk:
+        yield chunk
 
 
 def _united(one: set[Bounds], other: set[Bounds]) -> set[Bounds]:
