@@ -6,7 +6,7 @@ from typing import Protocol
 
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
-from flocktime.stream.redis._checkpoints import Checkpoints, Place
+from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, Place
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._steps import Steps
 
@@ -51,4 +51,4 @@ class CallerSink:
 
     def save(self, engine: Engine, place: Place) -> Steps[None]:
         """Remove the mark of ``follow``, which would still fit if this loop has only delivered waiting panes."""
-        yield from self._checkpoints.save(self._checkpoints.state_of(engine), place, followed="")
+        yield from self._checkpoints.save(self._checkpoints.state_of(engine), place, followed=NOT_FOLLOWED)
