@@ -230,6 +230,20 @@ def test_opening_outlasts_a_short_read(database, monkeypatch):
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_the_first_write_outlasts_a_long_read(database, monkeypatch):
+    """If reads overlap, a switch to WAL that does not wait never succeeds, and each write waits instead."""
+    monkeypatch.setattr("flocktime.stream._table.databases.READERS_S", 0)
+    database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
+    with closing(sqlite3.connect(database.url, check_same_thread=False)) as dashboard:
+        reader = threading.Timer(0.1, dashboard.execute("SELECT * FROM events").close)
+        table = database.table()
+        reader.start()
+        table.write(pane("a"))
+        reader.join()
+    assert (database.keys(), database.sql("PRAGMA journal_mode")) == (["a"], [("wal",)])
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_batch_can_read_its_own_file(database, monkeypatch):
     """Waiting for the open cursor would never end. The file switches to WAL once the cursor is exhausted."""
     monkeypatch.setattr("flocktime.stream._table.databases.WAIT_S", 10**6)
