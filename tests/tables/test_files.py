@@ -1,5 +1,6 @@
 """The paths and files of SQLite. On Windows, ``tmp_path`` has a drive letter, and an open file cannot be removed."""
 
+import sys
 from pathlib import Path
 
 import pytest
@@ -31,3 +32,15 @@ def test_the_file_can_be_removed_after_close(tmp_path):
     table.close()
     path.unlink()
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_signal_handler_can_interrupt_close(tmp_path):
+    """The handler closes the table too, at each call within ``close``. A lock would deadlock."""
+    table = fs.Table(tmp_path / "results.db", "results", run="test")
+    sys.setprofile(lambda *_: table.close())
+    try:
+        table.close()
+    finally:
+        sys.setprofile(None)
+    with pytest.raises(ValueError, match="is closed"):
+        table.write(pane("a"))
