@@ -4,17 +4,17 @@ Several databases contain the same table, and each accepts writes. Once they hav
 rows. The submodules ``sqlalchemy`` and ``django`` each provide a base class and the functions ``pull``, ``changes``, ``cursor``
 and ``apply``. You provide the transport. See ``docs/guide/replication.md`` for a guide.
 
-When a live row needs a tombstone's unique value, the tombstone gets ``NULL`` or a random value, and that update is replicated.
-A required column has no such spare value if it is a foreign key, a boolean, an enumeration, a decimal, a float or binary data.
-A column also has none if a foreign key refers to it, or if a ``CHECK`` rejects the spare values. An insert then takes over the
-tombstone's row and key, provided that the key is auto-incremented or has a callable default.
+With ``sync_hide_deleted``, if a live row needs a tombstone's unique value, the tombstone gets ``NULL`` or a random value, which
+is replicated. A required column has no such spare value if it is a foreign key, a boolean, an enumeration, a decimal, a float or
+binary data. A column also has none if a foreign key refers to it, or if a ``CHECK`` rejects the spare values. An insert then
+takes over the tombstone's row and key, provided that the key is auto-incremented or has a callable default.
 
 If a reader hangs inside ``changes``, it holds locks on up to 500 rows until the database server ends its session after 10 s.
 Other readers of the table wait too if there are newly changed rows.
 
 On PostgreSQL:
 
-- Columns of network and range types cannot be replicated.
+- Values that load as range or ``ipaddress`` objects cannot be replicated. Django's ``GenericIPAddressField`` works.
 - Keep table names to at most 55 characters, so that the derived names fit the limit of 63. flocktime does not check this.
 - A column that is ``GENERATED ALWAYS AS IDENTITY`` rejects received keys. Use ``BY DEFAULT`` instead.
 
