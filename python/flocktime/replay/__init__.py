@@ -10,7 +10,7 @@ Only an order that the trace implies counts as evidence. These rules apply:
 - A polling consumer may start before its sender, so only its end counts. It has ``receive`` or ``poll`` in its name or in a
   ``messaging.operation`` attribute. The same rule applies to a consumer's span links, to Temporal's query handlers, and to a span
   without a kind whose parent is a ``PRODUCER`` or ``SERVER`` in another process.
-- With six or more traces, the durations can also show that a client does not wait. The ends of such jobs still count as
+- With six or more calls, the durations can also show that a client does not wait. The ends of such jobs still count as
   inversions, but not as evidence of a wrong clock.
 
 >>> from flocktime.replay import read_log, replay
