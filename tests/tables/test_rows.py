@@ -11,6 +11,7 @@ from dataclasses import make_dataclass
 from datetime import timedelta, timezone
 from decimal import Decimal
 from http import HTTPMethod
+from unittest.mock import Mock, call
 from uuid import UUID
 
 import pytest
@@ -241,6 +242,23 @@ def test_the_first_write_outlasts_a_long_read(database, monkeypatch):
         table.write(pane("a"))
         reader.join()
     assert (database.keys(), database.sql("PRAGMA journal_mode")) == (["a"], [("wal",)])
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_only_the_first_blocked_write_waits_for_wal(database, monkeypatch):
+    """Otherwise each write would wait twice for the same reader: for the switch, and for its commit."""
+    monkeypatch.setattr("flocktime.stream._table.databases.READERS_S", 0)
+    monkeypatch.setattr("flocktime.stream._table.databases.WAIT_S", 0.125)
+    database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
+    with closing(database.connection.execute("SELECT * FROM events")):
+        table = database.table()
+        switch = Mock(wraps=table._store.database._switch_to_wal)
+        monkeypatch.setattr(table._store.database, "_switch_to_wal", switch)
+        for _ in range(2):
+            with pytest.raises(sqlite3.OperationalError, match="locked"):
+                table.write(pane("a"))
+    table.write(pane("a"))
+    assert (database.keys(), switch.mock_calls) == (["a"], [call(0.125), call(0), call(0)])
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
