@@ -18,8 +18,9 @@ from tests import quick
 from tests.campaigns.host_page import records
 from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
 
-#: These tests configure Django or call ``instrument``, which changes a process for good. So they run only if you name them.
-collect_ignore = ["instrument", "orms"]
+#: These tests change a process for good, so they run only if you name them. They call ``instrument``, configure Django, or start
+#: gRPC, whose threads and garbage can make the forked child of a later test hang.
+collect_ignore = ["instrument", "orms", "integrations/test_grpc.py"]
 
 PLUGIN = "flocktime.testing.plugin"
 

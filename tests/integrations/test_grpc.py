@@ -21,6 +21,7 @@ from flocktime.integrations.grpc import (
     async_client_interceptors,
 )
 from flocktime.integrations.headers import HEADER, counters
+from tests.instrument.clocks import failing
 from tests.integrations.conformance import FAR, check_hostile_headers, check_order, clocks
 from tests.integrations.grpc_service import KINDS, METHOD, async_served, request, served
 
@@ -209,6 +210,25 @@ def test_a_clock_that_fails() -> None:
             channel.unary_unary(METHOD + "unary_unary")(b"")
         fails = False
         assert channel.unary_unary(METHOD + "unary_unary")(b"", timeout=30)
+
+
+@pytest.mark.parametrize("serve_calls", [served, async_served])
+@pytest.mark.parametrize("kind", KINDS)
+def test_a_server_without_timestamps_is_unavailable(kind, serve_calls, caplog, monkeypatch):
+    """That holds for calls of all kinds, with threads and with asyncio. A client may repeat them."""
+    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+
+    def call(address: str) -> None:
+        with grpc.insecure_channel(address) as channel:
+            list(getattr(channel, kind)(METHOD + kind)(request(kind, b"a")))
+
+    with serve_calls(failing()) as server, pytest.raises(grpc.RpcError) as refused:
+        if isinstance(server, str):
+            call(server)
+        else:
+            server[0].run(asyncio.to_thread(call, server[1]))
+    assert refused.value.code() == grpc.StatusCode.UNAVAILABLE
+    assert "gRPC calls are answered with status UNAVAILABLE for now: LeaseExpired" in caplog.text
 
 
 def test_health_watchers_hold_no_thread() -> None:

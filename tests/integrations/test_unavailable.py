@@ -2,7 +2,6 @@
 
 from __future__ import annotations
 
-import asyncio
 import logging
 import time
 from collections.abc import Callable, Iterator
@@ -12,7 +11,6 @@ from typing import Any
 import aiohttp.web
 import fastapi
 import flask
-import grpc
 import httpx
 import pytest
 
@@ -20,7 +18,6 @@ from flocktime import Clock, LeaseExpired, NotReady
 from flocktime.integrations import asgi, wsgi
 from flocktime.integrations.headers import HEADER
 from flocktime.integrations.httpx import event_hooks
-from tests.integrations import grpc_service
 from tests.integrations.web_calls import get, run, served
 
 Serve = Callable[[Any], tuple[str, int]]
@@ -90,27 +87,6 @@ def test_aiohttp_answers_with_status_503() -> None:
     with served(Clock(source=outage), home=handle) as (runner, url):
         response = runner.run(get(Clock(), f"{url}home"))
     assert (response.status, response.headers["retry-after"]) == (503, "1")
-
-
-@pytest.mark.parametrize("serve_calls", [grpc_service.served, grpc_service.async_served])
-@pytest.mark.parametrize("kind", grpc_service.KINDS)
-def test_grpc_answers_unavailable(kind: str, serve_calls: Any, caplog: pytest.LogCaptureFixture) -> None:
-    """The same with gRPC, for calls of all kinds, with threads and with asyncio. A client may repeat them."""
-    outage = Outage()
-
-    def call(address: str) -> None:
-        with grpc.insecure_channel(address) as channel:
-            list(getattr(channel, kind)(grpc_service.METHOD + kind)(grpc_service.request(kind, b"a")))
-
-    with serve_calls(Clock(source=outage)) as server:
-        outage.error = LeaseExpired("its renewal is late")
-        with pytest.raises(grpc.RpcError) as refused:
-            if isinstance(server, str):
-                call(server)
-            else:
-                server[0].run(asyncio.to_thread(call, server[1]))
-    assert refused.value.code() == grpc.StatusCode.UNAVAILABLE
-    assert "gRPC calls are answered with status UNAVAILABLE for now: LeaseExpired" in caplog.text
 
 
 def test_websockets_are_refused() -> None:
