@@ -14,6 +14,7 @@ from flocktime import Clock, DriftError, FlockError, HeaderError, InvalidTimesta
 from flocktime.flock import Flock, new_key
 from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, counters, extract, inject
 from flocktime.testing import SkewedSource
+from tests.processes.children import forked
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -252,21 +253,18 @@ def test_a_closed_flock(make: Make) -> None:
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="needs fork")
-def test_a_forked_child(make: Make) -> None:
+def test_a_forked_child(make, tmp_path):
     """Its messages have the plain header only, and nothing raises."""
     parent, other = make("parent"), make("other")
     call(parent, other)
-    child = os.fork()
-    if child == 0:
-        code = 1
-        try:
-            headers: dict[str, str] = {}
-            inject(parent, headers, to="other")
-            received = extract(parent, {HEADER: Clock().now().to_hex(), FLOCK_HEADER: "x"})
-            code = 0 if set(headers) == {HEADER} and received.outcome == "adopted" and received.error is None else 2
-        finally:
-            os._exit(code)
-    assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 0
+
+    def child():
+        headers: dict[str, str] = {}
+        inject(parent, headers, to="other")
+        received = extract(parent, {HEADER: Clock().now().to_hex(), FLOCK_HEADER: "x"})
+        return set(headers), received.outcome, received.error
+
+    assert forked([child], tmp_path) == [({HEADER}, "adopted", None)]
 
 
 def test_a_second_reply(make: Make) -> None:

@@ -24,6 +24,7 @@ from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending, together
 from tests.integrations.log_records import Kept
 from tests.interpreters import environment, run_python
+from tests.processes.children import exit_statuses
 
 needs_fork = pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")
 
@@ -650,7 +651,7 @@ def test_a_handler_may_fork_or_wait_for_a_fork(logger: logging.Logger, monkeypat
     def fork() -> None:
         if (child := os.fork()) == 0:
             os._exit(0)
-        os.waitpid(child, 0)
+        assert exit_statuses(child) == [0]
 
     class Forking(logging.Handler):
         def emit(self, record: logging.LogRecord) -> None:

@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import gc
-import os
 import re
 import threading
 from collections.abc import Iterator
@@ -20,6 +19,7 @@ from flocktime.order import FeedFailed, Ordered, Watermark, in_order, merge
 from flocktime.testing import ManualSource, SkewedSource
 from tests.buffers import TIMEOUT_S, Running
 from tests.order.live_feed import Live
+from tests.processes.children import forked
 from tests.stamps import NOW_US, stamp
 
 Pairs = list[tuple[Timestamp, int]]
@@ -334,14 +334,12 @@ def test_arguments() -> None:
     assert list(in_order()) == []
 
 
-def test_a_forked_child_is_told() -> None:
+def test_a_forked_child_is_told(tmp_path) -> None:
     """The threads of the feeds do not exist in a forked child. There, ``next`` raises instead of waiting for ever."""
     merged = in_order(Live(), max_wait=TIMEOUT_S)
-    child = os.fork()
-    if child == 0:
-        try:
+
+    def child():
+        with pytest.raises(ForkedBuffer):
             next(merged)
-        except ForkedBuffer:
-            os._exit(7)
-        os._exit(1)
-    assert os.waitstatus_to_exitcode(os.waitpid(child, 0)[1]) == 7
+
+    forked([child], tmp_path)

@@ -11,6 +11,8 @@ from collections.abc import Callable, Sequence
 from pathlib import Path
 from typing import Any
 
+from tests.waiting import until
+
 #: A child that hangs, for example on a lock that is never released, ends itself after this. On a busy machine, some children
 #: of the pure-Python backend compute for half a minute.
 TIMEOUT_S = 180
@@ -32,14 +34,37 @@ def forked(
         children[pid] = result
     meanwhile()
     results = []
-    for pid, result in children.items():
-        _, status = os.waitpid(pid, 0)
+    for status, result in zip(exit_statuses(*children), children.values(), strict=True):
         assert status == 0, (
             f"a child ended with status {status}: {result.read_text() if result.exists() else 'no result'}"
         )
         results.append(pickle.loads(result.read_bytes()))
         result.unlink()
     return results
+
+
+def exit_statuses(*children: int) -> list[int]:
+    """Wait for forked children. At the time limit, kill the remaining children and fail.
+
+    A child can hang in a fork hook, before it has set an alarm. It would keep the pipes of pytest open, and thus the whole run.
+    """
+    running, statuses = set(children), {}
+
+    def have_ended() -> bool:
+        for pid in running.copy():
+            ended, status = os.waitpid(pid, os.WNOHANG)
+            if ended:
+                running.remove(pid)
+                statuses[pid] = status
+        return not running
+
+    try:
+        until(have_ended, lambda: f"the forked children {sorted(running)} hang")
+    finally:
+        for pid in running:
+            os.kill(pid, signal.SIGKILL)
+            os.waitpid(pid, 0)
+    return [statuses[pid] for pid in children]
 
 
 def take_the_alarm() -> None:
@@ -77,7 +102,7 @@ def interrupt(work: Callable[[int], Any], handle: Callable[[int], Any], times: i
 def _run(function: Callable[[], Any], result: Path) -> None:
     """Runs in the child, and ends it, so that it never returns to the test runner."""
     code = 1
-    gc.freeze()  # the parent's garbage may need threads that are missing here, such as those of gRPC
+    gc.freeze()  # the parent's garbage may need threads that are missing here
     try:
         signal.signal(signal.SIGALRM, signal.SIG_DFL)
         signal.alarm(TIMEOUT_S)

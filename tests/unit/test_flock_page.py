@@ -13,6 +13,7 @@ import flocktime
 from flocktime import Clock, PageError
 from flocktime.flock import Flock
 from flocktime.testing import ManualSource, SkewedSource
+from tests.processes.children import forked
 from tests.stamps import interval_with_true_time
 from tests.waiting import until
 
@@ -117,18 +118,17 @@ def test_a_child_continues_on_the_page(tmp_path: Path) -> None:
     members = _flock(4, tmp_path / "page")
     try:
         members[0].ready(30)
-        read, write = os.pipe()
-        child = os.fork()
-        if child == 0:
+
+        def child():
             clock = members[0].clock
             issued = [clock.now() for _ in range(1000)]
-            fine = issued == sorted(set(issued)) and _discipline(clock) in FOLLOWING
-            os.write(write, f"{members[0].state} {fine} {issued[-1].physical_us}".encode())
-            os._exit(0)
-        os.waitpid(child, 0)
-        state, fine, physical_us = os.read(read, 1000).decode().split()
-        assert (state, fine) == ("detached", "True")
-        passed_us = members[0].clock.now().physical_us - int(physical_us)
+            assert issued == sorted(set(issued))
+            assert _discipline(clock) in FOLLOWING
+            assert members[0].state == "detached"
+            return issued[-1].physical_us
+
+        [physical_us] = forked([child], tmp_path)
+        passed_us = members[0].clock.now().physical_us - physical_us
         assert 0 <= passed_us < 10_000_000
         # The end of the child has not ended the role of the parent's member.
         until(lambda: (members[0].state, _discipline(members[0].clock)) == ("synchronised", "synchronised"))

@@ -17,7 +17,7 @@ import pytest
 from flocktime import Clock, Timestamp
 from flocktime.testing import SkewedSource
 from tests.interpreters import environment, run_python
-from tests.processes.children import forked
+from tests.processes.children import exit_statuses, forked
 
 LEASE_S = 3.0
 #: OS clocks show any time between 1970 and 2112.
@@ -89,8 +89,7 @@ def test_they_do_not_bind_the_host(page: Path, tmp_path: Path, rng: Random, camp
             for _ in range(killed_after):
                 os.sched_yield()
             os.kill(process, signal.SIGKILL)
-        _, status = os.waitpid(process, 0)
-        assert status == 0 or killed_after is not None
+        assert exit_statuses(process) == [0] or killed_after is not None
     assert _lead_s(page, tmp_path) <= LEASE_S
 
 
