@@ -11,9 +11,19 @@ from flocktime.integrations._instrument import environment, startup
 from flocktime.testing import ManualSource
 from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page.records import memory
-from tests.processes.children import forked
+from tests.interpreters import run_python
 
 pytestmark = [needs_compiled_backend, pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")]
+
+#: This runs in a new interpreter, because other tests of this folder start gRPC, after which a fork can hang.
+USE_PAGE_AND_CRASH = """
+import os, sys
+from flocktime import Clock
+from flocktime.testing import ManualSource
+
+Clock.open(sys.argv[1], source=ManualSource(start_us=int(sys.argv[2]))).now()
+os._exit(0)
+"""
 
 
 @pytest.mark.parametrize(
@@ -30,7 +40,7 @@ pytestmark = [needs_compiled_backend, pytest.mark.skipif(sys.platform != "linux"
 def test_the_lead_is_waited_out(down_s, wait_s, used_s, expected_s, tmp_path, monkeypatch):
     """The start waits for a lead that the lease explains, within what is left of ``FLOCKTIME_WAIT``."""
     page, stopped_us, slept = tmp_path / "page", time.time_ns() // 1000, []
-    forked([lambda: Clock.open(page, source=ManualSource(start_us=stopped_us)).now()], tmp_path)
+    run_python("-c", USE_PAGE_AND_CRASH, page, str(stopped_us))
     memory(page).unlink()
     clock = Clock.open(page, source=ManualSource(start_us=stopped_us + down_s * 1_000_000))
     monkeypatch.setenv("FLOCKTIME_PAGE", str(page))
