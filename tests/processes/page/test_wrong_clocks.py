@@ -89,7 +89,8 @@ def test_they_do_not_bind_the_host(page: Path, tmp_path: Path, rng: Random, camp
             for _ in range(killed_after):
                 os.sched_yield()
             os.kill(process, signal.SIGKILL)
-        assert exit_statuses(process) == [0] or killed_after is not None
+        [status] = exit_statuses(process)
+        assert status == 0 or killed_after is not None
     assert _lead_s(page, tmp_path) <= LEASE_S
 
 
