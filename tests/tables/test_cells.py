@@ -1,11 +1,15 @@
 """How a table encodes pydantic models."""
 
 import json
-from collections import deque
+from collections import deque, namedtuple
 from dataclasses import dataclass, field
+from datetime import date
 from decimal import Decimal
+from http import HTTPMethod
 from typing import Any
+from uuid import UUID
 
+import httpx
 import pytest
 
 from flocktime.stream._table.cells import key_id, key_text, to_json
@@ -21,6 +25,13 @@ def test_a_model_in_a_value_becomes_an_object():
     """Nested models do too. A ``Decimal`` keeps its digits, and a secret stays masked."""
     value = {"all": [Event(item=Event(item=Decimal("1.10"))), Event(item=pydantic.SecretStr("password"))]}
     assert to_json(value) == '{"all": [{"item": {"item": 1.10}}, {"item": "**********"}]}'
+
+
+def test_usual_fields_are_stored_as_they_are_outside_a_model():
+    """None of these types makes the model fall back to its text."""
+    values = [None, True, 1.5, "a\n'b", b"a", date(2026, 1, 1), UUID(int=7), HTTPMethod.GET, {"a": {1}}]
+    values += [pydantic.HttpUrl("https://example.org/"), namedtuple("Point", "x y")(1, 2)]
+    assert to_json(Event(item=values)) == to_json({"item": values})
 
 
 def test_a_model_in_a_key_keeps_its_text():
@@ -63,6 +74,24 @@ def test_a_model_with_a_cycle_or_a_masked_part_is_stored_as_text():
     cyclic.item.extend([Event(item=cyclic), Event(item=cyclic)])
     for event in cyclic, Event(item=Login("secret")), Event(item=deque([Login("secret")])):
         assert json.loads(to_json(event)) == str(event)
+
+
+def test_a_value_that_masks_its_own_repr_stays_masked():
+    """Its ``str``, its items or its ``to_dict`` would reveal the secret."""
+
+    def masked(base, **methods):
+        return type("Masked", (base,), {"__repr__": lambda _: "***", **methods})
+
+    for item in (
+        httpx.URL("https://app:secret@example.org"),
+        httpx.Headers({"Authorization": "secret"}),
+        masked(namedtuple("URL", "user password"))("app", "secret"),
+        masked(dict)(password="secret"),
+        masked(str)("secret"),
+        {masked(str)("secret"): 1},
+        masked(object, to_dict=lambda _: {"password": "secret"})(),
+    ):
+        assert "secret" not in to_json(Event(item=item))
 
 
 def test_a_model_that_json_cannot_represent_is_stored_as_text():
