@@ -8,11 +8,12 @@ from collections import deque
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import closing
 from dataclasses import make_dataclass
-from datetime import timedelta, timezone
+from datetime import UTC, datetime, timedelta, timezone
 from decimal import Decimal
 from http import HTTPMethod
 from unittest.mock import Mock, call
 from uuid import UUID
+from zoneinfo import ZoneInfo
 
 import pytest
 
@@ -50,6 +51,15 @@ def test_equal_keys_share_a_row(database):
     groups = [(1, 1.0, True, Decimal("1.00")), (0, -0.0), (START, START.astimezone(timezone(timedelta(hours=2))))]
     database.table().write([pane(key) for group in groups for key in group])
     assert len(database.rows()) == len(groups)
+
+
+@pytest.mark.parametrize(("run", "store"), [("test", fs.Table.write), (None, fs.Table.replace)])
+def test_the_repeated_hour_of_a_local_time_has_its_own_rows(database, run, store):
+    """When daylight saving time ends, the two times that read 02:15 compare equal."""
+    zone, first = ZoneInfo("Europe/Berlin"), datetime(2026, 10, 25, tzinfo=UTC)
+    times = [(first + timedelta(minutes=15 * n)).astimezone(zone) for n in range(9)]
+    store(database.table(run), [pane("a", n=n)._replace(start=times[n], end=times[n + 1]) for n in range(8)])
+    assert sorted(value["n"] for _, value in database.rows()) == list(range(8))
 
 
 def test_any_result_is_stored(database):

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from collections.abc import Iterator
+from datetime import UTC, datetime
 from functools import cache
 from typing import Final, NamedTuple
 
@@ -15,6 +16,13 @@ ROWS_PER_STATEMENT: Final = 500
 LENGTH_PER_STATEMENT: Final = 5_000_000
 #: The start and the end of a window.
 Bounds = tuple[object, object]
+
+
+def bounds_of(pane: Pane) -> Bounds:
+    """The bounds as a key. When daylight saving time ends, local times that are an hour apart can compare equal."""
+    if isinstance(pane.start, datetime) and isinstance(pane.end, datetime):
+        return pane.start.astimezone(UTC), pane.end.astimezone(UTC)
+    return pane.start, pane.end
 
 
 class _Change(NamedTuple):
@@ -45,10 +53,10 @@ class Pending:
 
     def add(self, pane: Pane, revision: int | None = None) -> None:
         """Add a pane, by default with its own revision. A repeat of an older pane does not displace a newer pane."""
-        changes, key, own = self._changes, key_id(pane.key), (pane.start, pane.end)
+        changes, key, own = self._changes, key_id(pane.key), bounds_of(pane)
         replaced, dropped, is_rewound = set[Bounds](), [], False
         for old in pane.replaces:
-            bounds = old.start, old.end
+            bounds = bounds_of(old)
             earlier = changes.get((key, pane.epoch, bounds))
             is_unwritten_early = earlier is not None and old.kind == earlier.pane.kind == "early"
             if not is_unwritten_early:  # If an earlier pass has written that row, it is deleted because it is covered.
