@@ -2,6 +2,7 @@
 
 import json
 import pickle
+import re
 import threading
 from contextlib import suppress
 
@@ -52,6 +53,8 @@ def contents(connection):
         for row in rows:
             if state := row.get("state"):
                 row["state"] = state[:8], pickle.loads(state[14:])
+            if details := row.get("details"):
+                row["details"] = re.sub(r'_oid": \d+', '_oid": 0', details)
         found[name] = columns, rows
     return found
 
