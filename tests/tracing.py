@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import dis
 import gc
+import os
 import sys
 from collections.abc import Callable, Iterator
 from types import FrameType
@@ -47,7 +48,7 @@ class Interrupter:
     def __call__(self, frame: FrameType, event: str, _: Any) -> Any:
         if event in {"call", "return"}:
             self._was_python = True
-        if self._folder not in frame.f_code.co_filename or self.left < 0:
+        if self._folder not in frame.f_code.co_filename.replace(os.sep, "/") or self.left < 0:
             return None
         frame.f_trace_opcodes = True
         instruction = dis.opname[frame.f_code.co_code[frame.f_lasti]]
