@@ -5,6 +5,7 @@ from collections import deque, namedtuple
 from dataclasses import dataclass, field
 from datetime import date
 from decimal import Decimal
+from enum import Enum
 from http import HTTPMethod
 from typing import Any
 from uuid import UUID
@@ -12,6 +13,7 @@ from uuid import UUID
 import httpx
 import pytest
 
+from flocktime import Timestamp
 from flocktime.stream._table.cells import key_id, key_text, to_json
 
 pydantic = pytest.importorskip("pydantic")
@@ -30,7 +32,7 @@ def test_a_model_in_a_value_becomes_an_object():
 def test_usual_fields_are_stored_as_they_are_outside_a_model():
     """None of these types makes the model fall back to its text."""
     values = [None, True, 1.5, "a\n'b", b"a", date(2026, 1, 1), UUID(int=7), HTTPMethod.GET, {"a": {1}}]
-    values += [pydantic.HttpUrl("https://example.org/"), namedtuple("Point", "x y")(1, 2)]
+    values += [pydantic.HttpUrl("https://example.org/"), namedtuple("Point", "x y")(1, 2), Timestamp(5)]
     assert to_json(Event(item=values)) == to_json({"item": values})
 
 
@@ -84,6 +86,7 @@ def test_a_value_that_masks_its_own_repr_stays_masked():
 
     for item in (
         httpx.URL("https://app:secret@example.org"),
+        Enum("Server", {"MAIN": httpx.URL("https://app:secret@example.org")}).MAIN,
         httpx.Headers({"Authorization": "secret"}),
         masked(namedtuple("URL", "user password"))("app", "secret"),
         masked(dict)(password="secret"),
