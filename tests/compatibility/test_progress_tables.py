@@ -54,7 +54,7 @@ def contents(connection):
             if state := row.get("state"):
                 row["state"] = state[:8], pickle.loads(state[14:])
             if details := row.get("details"):
-                row["details"] = re.sub(r'_oid": \d+', '_oid": 0', details)
+                row["details"] = re.sub(r'"table_oid": \d+', '"table_oid": 0', details)
         found[name] = columns, rows
     return found
 
