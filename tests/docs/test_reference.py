@@ -23,7 +23,7 @@ def page(name: str) -> str:
 
 
 def test_generated_pages_are_up_to_date() -> None:
-    """They change with the metrics, the public names and the methods of the main classes."""
+    """They change with the metrics, the public names, the methods of the main classes, and their summaries."""
     program = "import json; from tools.manual import reference; print(json.dumps(reference.pages()))"
     printed = run_python("-c", program, text=False, env=environment(FLOCKTIME_PURE="1")).stdout
     stale = [name for name, text in json.loads(printed).items() if page(name) != text]
@@ -32,9 +32,17 @@ def test_generated_pages_are_up_to_date() -> None:
 
 @pytest.mark.parametrize(("name", "method"), [("Clock", "now"), ("Timestamp", "to_hex"), ("Windowed", "agg")])
 def test_the_api_page_leads_to_the_methods(name: str, method: str) -> None:
-    """A class links to the file that defines it, and not to the module that exports it."""
-    (file,) = re.findall(rf"^\| \[`{name}`\]\((.*?)\).*`{method}`", page("reference/api.md"), re.MULTILINE)
-    assert f"def {method}(" in page(f"reference/{file}")
+    """A class and its method link to the file that defines them, and not to the module that exports them."""
+    files = re.findall(rf"^\| \[`{name}(?:\.{method})?`\]\((.*?)\)", page("reference/api.md"), re.MULTILINE)
+    assert len(files) == 2
+    assert all(f"def {method}(" in page(f"reference/{file}") for file in files)
+
+
+def test_the_api_page_has_a_summary_for_each_name() -> None:
+    """A reader of the repository learns what a name does without opening its source file."""
+    rows = re.findall(r"^\| \[`([\w.]+)`\]\(.*?\) \|(.*)\|$", page("reference/api.md"), re.MULTILINE)
+    assert {name for name, _ in rows} > {entry.name for names in api.entries().values() for entry in names}
+    assert [name for name, summary in rows if not summary.strip()] == []
 
 
 def test_each_exported_name_is_described() -> None:
