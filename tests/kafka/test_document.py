@@ -6,7 +6,7 @@ import signal
 import subprocess
 from collections import defaultdict
 from collections.abc import Iterator
-from contextlib import suppress
+from contextlib import closing, suppress
 from pathlib import Path
 
 import psycopg
@@ -17,6 +17,8 @@ from tests.docs.pages import source
 from tests.interpreters import Python, environment, run_python
 from tests.kafka.broker import Broker, Event, until
 from tests.kafka.jobs import HOUR, now
+from tests.kafka.sweep.faults import BREAK, Fault
+from tests.kafka.sweep.relay import Relay
 
 pytestmark = pytest.mark.processes
 
@@ -115,6 +117,39 @@ def test_the_program_with_a_database(
     if processes[0].poll() is not None:
         start()
     until(is_right)
+
+
+def test_the_program_survives_a_broken_connection_at_its_restart(broker, database, processes):
+    """The request fails that asks where the open minute begins. That minute's row still includes its earlier readings."""
+    topic = "readings-restart"
+    begin = now() // MINUTE * MINUTE - HOUR
+    search_by_time = Fault("ListOffsets", 3, BREAK)
+
+    def start(address):
+        changes = ("localhost:9092", address), ("postgresql:///plant", database), ('"readings"', f'"{topic}"')
+        program = source("guide/kafka.md", "minutes = ", *changes, ('"group.id": "minutes"', f'"group.id": "{topic}"'))
+        processes.append(Python("-P", "-c", program))
+        return processes[-1]
+
+    def send(seconds):
+        times = {second: begin + 1000 * second for second in seconds}
+        broker.send(topic, [Event(0, {"pump": "north", "at": ms, "bar": second}, ms) for second, ms in times.items()])
+
+    def means():
+        return [mean for (mean,) in select(database, "SELECT value -> 'bar' FROM minutes ORDER BY window_start")]
+
+    broker.create(topic)
+    send(range(110))
+    first = start(broker.address)
+    until(lambda: means() == [29.5, 84.5] and broker.positions(topic, topic) == [110], means)
+    first.terminate()
+    first.wait()
+    send([*range(110, 120), 600])
+    with closing(Relay(broker.address, [search_by_time], move_leaders=list)) as relay:
+        second = start(relay.address)
+        until(lambda: len(means()) == 3 or second.poll() is not None, means)
+    assert relay.applied == {search_by_time}
+    assert means() == [29.5, 89.5, 600]
 
 
 def test_the_first_example(broker: Broker, tmp_path: Path, processes: list[subprocess.Popen[bytes]]) -> None:

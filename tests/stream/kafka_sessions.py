@@ -58,7 +58,7 @@ def resumed(query, log, commit=NO_COMMIT, low=0, limits=()):
         kind = SessionPartition if isinstance(query.windowed.window, fs.Session) else Partition
         return kind(query, json.loads, start, is_whole, records=lambda message: message.value(), before_ms=before_ms)
 
-    topic = SimpleNamespace(name="t", id="id", describe=list, patiently=lambda ask: ask(), offsets_at=offsets_at)
+    topic = SimpleNamespace(name="t", id="id", describe=list, offsets_at=offsets_at)
     topic.ranges = lambda _: {0: (low, len(log))}
     stored = SimpleNamespace(partition=0, offset=commit[0], metadata=commit[1], error=None, leader_epoch=0)
     consumer = SimpleNamespace(committed=lambda *_: [stored])

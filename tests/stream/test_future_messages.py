@@ -38,9 +38,6 @@ class Group:
     def describe(self) -> None:
         pass
 
-    def patiently(self, request: Any) -> Any:
-        return request()
-
     def ranges(self, _numbers: object) -> dict[int, tuple[int, int]]:
         return {0: (0, len(self.sent))}
 

@@ -6,7 +6,6 @@ from contextlib import suppress
 from types import SimpleNamespace
 
 from flocktime.stream._table.sources import redirect_of
-from flocktime.stream.kafka import readers
 from flocktime.stream.kafka import results as kafka_results
 from flocktime.stream.kafka._resuming import Resumer
 from flocktime.stream.redis import _scripts
@@ -89,26 +88,19 @@ class KafkaMember:
         self.reader = reader = redirect_of(source).__self__
         self.table = database.table(run=source)
         reader.store_in(self.table._store)
-        topic = SimpleNamespace(
-            name="t", id="id", describe=list, patiently=lambda ask: ask(), offsets_at=self.offsets_at
-        )
+        topic = SimpleNamespace(name="t", id="id", describe=list, offsets_at=self.offsets_at)
         topic.ranges = lambda _: {0: (0, len(self.log))}
-        consumer = SimpleNamespace(
-            committed=lambda *_: [group], store_offsets=self.store_offsets, incremental_assign=id
-        )
-        reader._topic, reader._consumer, reader._stop = topic, consumer, threading.Event()
-        reader._resumer = Resumer(topic, consumer, "g", 0, reader._new_partition, limits=reader._limits)
-        readers.add(reader)
-        reader._assign(None, [group])
-        readers.discard(reader)
-        assert reader._failure is None
+        member = SimpleNamespace(committed=lambda _: [group], store=self.store)
+        reader._topic, reader._member, reader._stop = topic, member, threading.Event()
+        reader._resumer = Resumer(topic, member, "g", 0, reader._new_partition, limits=reader._limits)
+        reader._assign([0])
 
     def offsets_at(self, times):
         return {n: next((at for at, entry in enumerate(self.log) if entry[0] >= ms), -1) for n, ms in times.items()}
 
-    def store_offsets(self, offsets):
+    def store(self, _number, offset, metadata, _leader_epoch):
         if self.random.random() < 0.7:  # The client commits later.
-            self.group.offset, self.group.metadata = offsets[0].offset, offsets[0].metadata
+            self.group.offset, self.group.metadata = offset, metadata
 
     def step(self):
         """Do a little work, and return whether there is more."""

@@ -19,8 +19,12 @@ class Omitted(Exception):
     """A filter has rejected the record. The argument is its arrival. An exception costs queries without a filter nothing."""
 
 
+class FilterFailed(Exception):
+    """A filter has raised an exception, which is the argument. So it is unknown whether the query wants the record."""
+
+
 def reader(windowed: WindowedDefinition, scale: Microseconds | Numbers, *, stamped: bool, is_plain: bool) -> Reader:
-    """The reader of a query. It raises ``Omitted`` for a record that a filter rejects."""
+    """The reader of a query. It raises ``Omitted`` or ``FilterFailed`` for a record that does not pass the filters."""
     stream = windowed.stream
     read = _column_reader(windowed, scale, stamped, is_plain)
     if not stream._filters:
@@ -38,7 +42,12 @@ def reader(windowed: WindowedDefinition, scale: Microseconds | Numbers, *, stamp
     def read_wanted(given: Any) -> tuple[Any, ...]:
         record = given[1] if stamped else given
         for is_wanted in stream._filters:
-            if not is_wanted(record):
+            try:
+                is_omitted = not is_wanted(record)
+            except Exception as error:
+                raise_interrupt(error)
+                raise FilterFailed(error) from None
+            if is_omitted:
                 raise Omitted(arrival_of(given))
         return read(given)
 

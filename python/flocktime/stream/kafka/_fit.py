@@ -11,46 +11,72 @@ from flocktime.stream._warnings import Warnings
 from flocktime.stream.kafka._partition import Partition
 from flocktime.stream.outcomes import Aside
 
-#: If so many records were unusable and none was usable, the definition is reported as wrong.
+#: The query is reported as wrong once this many records were unusable, or were omitted while commits are paused.
 SUSPICIOUS: Final = 100
 _CONSUMED: Final = "only a new group.id reads these messages again"
 
 
 class Fit:
-    """Watches the partitions of a member until a record has reached a window.
-
-    Attributes:
-        may_commit: Whether a message was counted, or was omitted on purpose. A member's partitions may never match a filter.
-    """
+    """Watches the partitions of a member until a record has reached a window, which proves that the query fits."""
 
     def __init__(self, topic: str, partitions: Callable[[], Collection[Partition]]) -> None:
-        self._topic, self._partitions, self._warnings = topic, partitions, Warnings(topic)
-        self.may_commit = self._is_proven = self._has_reported = False
-        self._first_unusable: Aside | None = None
-        self._unusable = 0
+        self._topic = topic
+        self._partitions = partitions
+        self._warnings = Warnings(topic)
+        self._is_proven = False
+        #: Whether a filter or the function ``records`` has omitted a message.
+        self._has_omitted = False
+        #: Whether a record has passed the filters, and then became an aside. This includes the replay after a restart.
+        self._has_unusable_match = False
+        self._has_reported = False
+        self._example: Aside | None = None
+        self._asides = 0
+
+    @property
+    def may_commit(self) -> bool:
+        """Whether offsets may be committed.
+
+        A member's partitions may never match the filter, so omitted messages are usually enough. But if there were matches, and
+        all of them were unusable, a column is probably misspelt.
+        """
+        return self._is_proven or (self._has_omitted and not self._has_unusable_match)
 
     def note_progress(self, partition: Partition) -> None:
-        if not self._is_proven:
-            self._is_proven = partition._has_counted()
-            self.may_commit |= self._is_proven or partition._has_dropped or partition._engine.omitted > 0
+        """Take into account what a partition has read, before any of its checkpoints is committed."""
+        if self._is_proven:
+            return
+        self._is_proven = partition._has_counted()
+        if partition._skipped or partition._engine.omitted:
+            self._has_omitted = True
+        if partition._unusable_match is not None and not self._has_unusable_match:
+            self._has_unusable_match = True
+            self._example = partition._unusable_match
+            self._has_reported = False  # An earlier report may have said that commits continue.
 
     def note_aside(self, aside: Aside) -> None:
         if self._is_proven:
             return
-        self._unusable += 1
-        if self._unusable == 1:
-            self._first_unusable = aside
-        if self._unusable == SUSPICIOUS:
+        self._asides += 1
+        if self._example is None:
+            self._example = aside
+        if self._asides == SUSPICIOUS:
             self.report_wrong_definition()
 
     def check_filter(self, *, is_idle: bool) -> None:
-        """Warn if the filter has kept no record in any partition of this member."""
-        if not self._is_proven and not self._unusable:
+        """Log a message if the filter has kept no usable record in any partition of this member."""
+        if self._is_proven:
+            return
+        if self._has_unusable_match:
+            # A busy partition is never idle, and its next match may take days.
+            skipped = sum(each._skipped for each in self._partitions())
+            if self._omitted() + skipped >= SUSPICIOUS:
+                self.report_wrong_definition()
+        elif not self._asides:
             self._warnings.all_omitted(self._omitted(), is_idle=is_idle, effect=_CONSUMED)
 
     def report_wrong_definition(self) -> None:
         """Log an error once if no record was usable. To raise it would let a few bad messages end a right job at each start."""
-        first = self._first_unusable
+        first = self._example
         if self._is_proven or self._has_reported or all(each.clock is None for each in self._partitions()):
             return
         if first is None and self._omitted():  # The filter has its own warning.

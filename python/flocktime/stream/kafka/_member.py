@@ -1,0 +1,215 @@
+"""``Member``: a ``Consumer`` of confluent-kafka that has joined its group.
+
+The client reports many failures as values: as a negative offset, as an error among the messages, or as an error of one partition.
+Each method here checks the result of its own call, so callers see only valid values and exceptions.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable
+from itertools import groupby
+from operator import methodcaller
+from typing import Any, Final, NamedTuple
+
+from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, TopicPartition
+
+from flocktime._common.log import logger
+from flocktime.stream.kafka._topic import Topic
+
+#: How long one request for the committed offsets may take. A stop is noticed between two requests.
+_ATTEMPT_S: Final = 1.0
+#: flocktime decides which offsets are committed, and where reading begins. These settings override the caller's settings.
+_OWN_SETTINGS: Final = {
+    "enable.partition.eof": True,
+    "auto.offset.reset": "error",
+    "enable.auto.commit": True,
+    "enable.auto.offset.store": False,
+    "auto.commit.interval.ms": 200,
+}
+#: By default, a consumer notices new partitions only after five minutes. The maximum age keeps its usual value, because it would
+#: otherwise shrink with the interval.
+_REFRESH_SETTINGS: Final = {"topic.metadata.refresh.interval.ms": 2000, "metadata.max.age.ms": 900_000}
+#: Errors from which the client recovers by itself, without skipping a message.
+_TRANSIENT: Final = {
+    KafkaError._MAX_POLL_EXCEEDED,
+    KafkaError._TRANSPORT,
+    KafkaError._TIMED_OUT,
+    KafkaError._ALL_BROKERS_DOWN,
+    KafkaError.NOT_LEADER_FOR_PARTITION,
+    KafkaError.COORDINATOR_NOT_AVAILABLE,
+    KafkaError.NOT_COORDINATOR,
+    KafkaError.UNKNOWN_MEMBER_ID,
+}
+#: Errors that follow if the topic was deleted, but also after one reply of a broker whose metadata is stale.
+_UNKNOWN: Final = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION}
+
+
+class MustRejoin(Exception):
+    """The client cannot continue, but a new client can."""
+
+
+class Fetched(NamedTuple):
+    """Consecutive messages of a partition. If the client has reached the end of the log, ``end`` is the offset after them."""
+
+    number: int
+    messages: list[Any]
+    end: int | None
+
+
+def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
+    """Combine flocktime's defaults, the caller's settings, and the settings that flocktime needs."""
+    defaults: dict[str, Any] = {}
+    if config.get("group.protocol") != "consumer":
+        defaults["partition.assignment.strategy"] = "cooperative-sticky"
+    if "topic.metadata.refresh.interval.ms" not in config:
+        defaults |= _REFRESH_SETTINGS
+    return defaults | config | _OWN_SETTINGS
+
+
+class Member:
+    """One client in a consumer group. Rebalances call the two functions during ``poll`` and ``close``.
+
+    Args:
+        topic: The topic to read.
+        config: The caller's settings for the client.
+        on_assign: Receives the numbers of the new partitions, and returns the first offset to read in each partition.
+        on_revoke: Receives the numbers of the partitions that this member has lost.
+
+    Attributes:
+        is_out_of_range: Whether the client has stopped fetching a partition, because its offset is not in the log any more.
+    """
+
+    def __init__(
+        self,
+        topic: Topic,
+        config: dict[str, Any],
+        on_assign: Callable[[list[int]], dict[int, int]],
+        on_revoke: Callable[[list[int]], None],
+    ) -> None:
+        settings = consumer_settings(config)
+        self._consumer = Consumer(settings)
+        self._topic = topic
+        self._on_assign = on_assign
+        self._on_revoke = on_revoke
+        self._is_incremental = "cooperative" in settings.get("partition.assignment.strategy", "cooperative")
+        self._is_closing = False
+        #: The exception of ``on_assign``, which ``poll`` raises.
+        self._failure: Exception | None = None
+        self.is_out_of_range = False
+
+    def join(self) -> None:
+        """Subscribe to the topic."""
+        self._consumer.subscribe([self._topic.name], on_assign=self._assign, on_revoke=self._revoke)
+
+    def force_rebalance(self) -> None:
+        """Leave the group and join it again. A new client is not enough, because a static member keeps its assignment."""
+        self._consumer.unsubscribe()
+        self.join()
+
+    def close(self) -> None:
+        """Commit the stored offsets, and leave the group. If that commit fails, the next member repeats some results."""
+        self._is_closing = True
+        self._consumer.close()
+
+    def poll(self, count: int, timeout_s: float) -> list[Fetched]:
+        """Fetch up to ``count`` messages.
+
+        Raises:
+            MustRejoin: A broker did not know the topic, although the topic exists.
+            KafkaException: The client has reported an error from which it does not recover.
+        """
+        items = self._consumer.consume(count, timeout_s)
+        if self._failure is not None:
+            raise self._failure
+        batches = [self._checked(number, list(group)) for number, group in groupby(items, methodcaller("partition"))]
+        return [batch for batch in batches if batch.messages or batch.end is not None]
+
+    def known_end(self, number: int) -> int:
+        """The end offset of a partition according to the latest fetch, or 0 before the first fetch."""
+        _, end = self._consumer.get_watermark_offsets(TopicPartition(self._topic.name, number), cached=True)
+        return max(0, end)
+
+    def committed(self, numbers: Iterable[int]) -> list[TopicPartition]:
+        """The group's offsets with their metadata. A partition without a committed offset has a negative offset.
+
+        This is the only request of the consumer that ``on_assign`` may make.
+        """
+        asked = [TopicPartition(self._topic.name, number) for number in numbers]
+
+        def ask() -> list[TopicPartition]:
+            answers = self._consumer.committed(asked, _ATTEMPT_S)
+            for each in answers:
+                if each.error is not None:  # Its offset is negative too, so it would look like a new group.
+                    raise KafkaException(each.error)
+            return answers
+
+        return self._topic.patiently(ask)
+
+    def store(self, number: int, offset: int, metadata: str, leader_epoch: int) -> None:
+        """Give an offset to the client, which commits it within 0.2 s, and repeats a failed commit."""
+        position = TopicPartition(self._topic.name, number, offset, metadata, leader_epoch)
+        try:
+            self._consumer.store_offsets(offsets=[position])
+        except KafkaException as error:
+            code = error.args[0].code()
+            if code in _UNKNOWN:
+                raise self._unknown_topic() from error
+            if code != KafkaError._STATE:  # That code means that this member has lost the partition.
+                raise
+
+    def _checked(self, number: int, items: list[Any]) -> Fetched:
+        """Separate the messages of a partition from the errors and events among them."""
+        if not any(map(methodcaller("error"), items)):
+            return Fetched(number, items, None)
+        messages = []
+        end = None
+        for item in items:
+            error = item.error()
+            if not error:
+                messages.append(item)
+            elif error.code() == KafkaError._PARTITION_EOF:
+                end = item.offset()
+            else:
+                self._handle(error)
+        if end is not None:
+            # The event may be from before a rebalance, and some clients count it as a message. So neither offset is enough.
+            end = min(end, self._position(number))
+        return Fetched(number, messages, end)
+
+    def _position(self, number: int) -> int:
+        """The offset after the latest message or transaction marker that the client has passed, or 0 if there was none."""
+        [position] = self._consumer.position([TopicPartition(self._topic.name, number)])
+        return max(0, position.offset)
+
+    def _handle(self, error: KafkaError) -> None:
+        """Raise an error that arrived among the messages, unless this member can continue."""
+        code = error.code()
+        if code == KafkaError._AUTO_OFFSET_RESET:
+            self.is_out_of_range = True
+        elif code in _UNKNOWN:
+            raise self._unknown_topic()
+        elif code in _TRANSIENT and not error.fatal():
+            logger("flocktime.stream").warning("%s: %s", self._topic.name, error.str())
+        else:
+            raise KafkaException(error)
+
+    def _unknown_topic(self) -> MustRejoin:
+        self._topic.describe()  # It raises an error if the topic is really gone.
+        return MustRejoin("a broker did not know the topic, so this member rejoins its consumer group")
+
+    def _assign(self, _: Consumer, assigned: list[TopicPartition]) -> None:
+        """The rebalance callback. If it raised an exception, the client would read on from the committed offsets."""
+        starts = dict.fromkeys([each.partition for each in assigned], OFFSET_END)
+        try:
+            if starts and not self._is_closing:
+                starts |= self._on_assign(list(starts))
+        except Exception as error:
+            self._failure = error
+        positions = [TopicPartition(self._topic.name, number, start) for number, start in starts.items()]
+        if self._is_incremental:
+            self._consumer.incremental_assign(positions)
+        else:
+            self._consumer.assign(positions)
+
+    def _revoke(self, _: Consumer, revoked: list[TopicPartition]) -> None:
+        self._on_revoke([each.partition for each in revoked])

@@ -1,0 +1,173 @@
+"""A fake Kafka cluster in simulated time. It replaces the clients of confluent-kafka, and reports failures as they do."""
+
+import json
+import sys
+from collections import deque
+from concurrent.futures import Future
+from types import SimpleNamespace
+
+from confluent_kafka import OFFSET_INVALID, KafkaError
+
+from flocktime.stream.kafka import results
+
+START_MS = 1_772_366_400_000
+EARLIEST, LATEST = -2, -1
+
+
+def _answered(value):
+    future = Future()
+    future.set_result(value)
+    return future
+
+
+def item(partition, offset=OFFSET_INVALID, ms=0, value=None, code=None):
+    """A message, or an error among the messages."""
+    return SimpleNamespace(
+        partition=lambda: partition,
+        offset=lambda: offset,
+        timestamp=lambda: (2, ms),
+        value=lambda: value,
+        leader_epoch=lambda: 0,
+        error=lambda: None if code is None else KafkaError(code),
+    )
+
+
+class Cluster:
+    """One topic and one consumer group. The object is both the ``Consumer`` and the ``AdminClient``.
+
+    Attributes:
+        now: The simulated monotonic time, in seconds.
+        commits: By partition, the group's offset and its metadata.
+        hung: The partitions whose leader does not answer.
+        fails: Receives the number of each request for offsets, and returns whether the connection breaks.
+        at_poll: Is called before each poll.
+        errors: Items that the next poll returns before any message.
+        waited: The seconds that requests have waited for hung leaders.
+        assignable: The partitions that the next rebalance assigns, or ``None`` for all.
+        of_others: The partitions of other members.
+    """
+
+    def __init__(self, monkeypatch, partitions=1):
+        self.now = 0.0
+        self.topic_id = "first"
+        self.logs = [[] for _ in range(partitions)]
+        self.commits = {}
+        self.hung = set()
+        self.fails = lambda _: False
+        self.at_poll = lambda: None
+        self.errors = deque()
+        self.requests = 0
+        self.waited = 0.0
+        self.assignable = None
+        self.of_others = []
+        self.rebalances = 0
+        self._positions = {}
+        self._reported_ends = {}
+        self._is_joining = False
+        for name, module in list(sys.modules.items()):
+            if name.startswith(("flocktime.stream.kafka.", "flocktime.stream._table.")):
+                for client in {"Consumer", "AdminClient"} & vars(module).keys():
+                    monkeypatch.setattr(module, client, lambda _: self)
+                if "monotonic" in vars(module):
+                    monkeypatch.setattr(module, "monotonic", lambda: self.now)
+
+    def send(self, second, partition=0, **fields):
+        ms = START_MS + round(1000 * second)
+        log = self.logs[partition]
+        log.append(item(partition, len(log), ms, json.dumps({"at": ms, **fields}).encode()))
+
+    def results(self, query, seconds=10, **options):
+        """The results of a collector that stops after this many simulated seconds."""
+        end = self.now + seconds
+        stop = SimpleNamespace(is_set=lambda: self.now >= end)
+        return results(query, {"group.id": "group"}, "topic", stop=stop, **options)
+
+    # The methods of AdminClient.
+
+    def describe_topics(self, *_, **__):
+        partitions = [SimpleNamespace(id=number) for number in range(len(self.logs))]
+        return {"topic": _answered(SimpleNamespace(topic_id=self.topic_id, partitions=partitions))}
+
+    def describe_configs(self, *_, **__):
+        return {"topic": _answered({})}
+
+    def describe_consumer_groups(self, *_, **__):
+        partitions = [SimpleNamespace(topic="topic", partition=each) for each in [*self._positions, *self.of_others]]
+        members = [SimpleNamespace(assignment=SimpleNamespace(topic_partitions=partitions))]
+        return {"group": _answered(SimpleNamespace(state=SimpleNamespace(name="STABLE"), members=members))}
+
+    def list_offsets(self, request, request_timeout):
+        self.requests += 1
+        is_broken = self.fails(self.requests)
+        if self.hung & {each.partition for each in request}:
+            self.now += request_timeout
+            self.waited += request_timeout
+        answers = {}
+        for each, spec in request.items():
+            is_unanswered = is_broken or each.partition in self.hung
+            offset = OFFSET_INVALID if is_unanswered else self._offset(self.logs[each.partition], spec._value)
+            answers[each] = _answered(SimpleNamespace(offset=offset))
+        return answers
+
+    def _offset(self, log, wanted):
+        if wanted == EARLIEST:
+            return 0
+        if wanted == LATEST:
+            return len(log)
+        return next((message.offset() for message in log if message.timestamp()[1] >= wanted), -1)
+
+    # The methods of Consumer.
+
+    def subscribe(self, _topics, on_assign, on_revoke):
+        self._on_assign = on_assign
+        self._on_revoke = on_revoke
+        self._is_joining = True
+
+    def unsubscribe(self):
+        self._on_revoke(self, [SimpleNamespace(partition=number) for number in self._positions])
+        self._positions = {}
+        self._reported_ends = {}
+
+    close = unsubscribe
+
+    def incremental_assign(self, partitions):
+        self._positions |= {each.partition: each.offset for each in partitions}
+
+    def committed(self, partitions, _timeout):
+        found = []
+        for each in partitions:
+            offset, metadata = self.commits.get(each.partition, (OFFSET_INVALID, None))
+            found.append(
+                SimpleNamespace(partition=each.partition, offset=offset, metadata=metadata, leader_epoch=0, error=None)
+            )
+        return found
+
+    def store_offsets(self, offsets):
+        self.commits |= {each.partition: (each.offset, each.metadata) for each in offsets}
+
+    def position(self, partitions):
+        return [SimpleNamespace(offset=self._positions[each.partition]) for each in partitions]
+
+    def get_watermark_offsets(self, *_, **__):
+        return OFFSET_INVALID, OFFSET_INVALID
+
+    def consume(self, _count, timeout):
+        self.now += timeout
+        self.at_poll()
+        if self._is_joining:
+            self._rebalance()
+        found = list(self.errors)
+        self.errors.clear()
+        for number, position in self._positions.items():
+            log = self.logs[number]
+            if position >= 0 and number not in self.hung and self._reported_ends.get(number) != len(log):
+                found += [*log[position:], item(number, len(log), code=KafkaError._PARTITION_EOF)]
+                self._positions[number] = self._reported_ends[number] = len(log)
+        return found
+
+    def _rebalance(self):
+        numbers = range(len(self.logs)) if self.assignable is None else self.assignable
+        self.assignable = None
+        self.rebalances += 1
+        self._is_joining = False
+        self._on_assign(self, [SimpleNamespace(partition=number) for number in numbers])

@@ -1,0 +1,269 @@
+"""Failed requests, hung brokers, moved topics and wrong deployments never change a result on Kafka."""
+
+import json
+import logging
+import sqlite3
+import time
+from contextlib import closing
+from datetime import datetime
+from itertools import pairwise
+
+import pytest
+from confluent_kafka import KafkaError, KafkaException
+
+import flocktime.stream as fs
+from flocktime.stream._table.progress import Progress
+from flocktime.stream.kafka import RecordsDeleted
+from tests.stream.kafka_cluster import Cluster, item
+
+STREAM = fs.Stream(time="at", unit="ms", max_delay=2, max_lead=1)
+MINUTES = STREAM.window(fs.Tumbling(60)).agg(n=fs.count())
+both_sinks = pytest.mark.parametrize("sink", ["follow", "write"])
+
+
+class Collector:
+    """Runs queries on a cluster, and stores their results in one SQLite table."""
+
+    def __init__(self, cluster, file):
+        self.cluster = cluster
+        self.file = file
+
+    def run(self, query=MINUTES, sink="follow", **options):
+        source = self.cluster.results(query, **options)
+        with fs.Table(self.file, "results", run=source) as table:
+            if sink == "follow":
+                table.follow(source)
+            else:
+                for result in source:
+                    table.write(result)
+
+    def sql(self, statement):
+        with closing(sqlite3.connect(self.file)) as connection, connection:
+            return connection.execute(statement).fetchall()
+
+    def counts(self):
+        return [json.loads(value)["n"] for (value,) in self.sql("SELECT value FROM results ORDER BY window_start")]
+
+    def idle_since(self, moment_s):
+        """The partitions that were reported idle after a moment of the wall clock."""
+        rows = self.sql("SELECT partition, idle_until FROM flocktime_progress WHERE idle_until IS NOT NULL")
+        return {number for number, text in rows if datetime.fromisoformat(text).timestamp() + 2 >= moment_s}
+
+
+@pytest.fixture
+def cluster(monkeypatch, request):
+    """The wall clock follows the simulated time, and is long after all messages."""
+    found = Cluster(monkeypatch, partitions=getattr(request, "param", 1))
+    monkeypatch.setattr(time, "time", lambda: 1_800_000_000 + found.now)
+    return found
+
+
+@pytest.fixture
+def collector(cluster, tmp_path):
+    return Collector(cluster, tmp_path / "results.db")
+
+
+def send(cluster, seconds):
+    for second in seconds:
+        cluster.send(second)
+
+
+@both_sinks
+@pytest.mark.parametrize("failing", range(1, 7))
+def test_a_broken_connection_at_a_restart(cluster, collector, sink, failing):
+    """The client returns the offset -1001 without an error. The open window is still rebuilt, and nothing seems deleted."""
+    send(cluster, range(110))
+    collector.run(sink=sink)
+    send(cluster, range(110, 130))
+    cluster.requests = 0
+    cluster.fails = lambda number: number == failing
+    collector.run(sink=sink)
+    assert collector.counts() == [60, 60, 10]
+
+
+@pytest.mark.parametrize("cluster", [48], indirect=True)
+def test_a_hung_leader(cluster, collector, monkeypatch):
+    """Only the reachable partitions are reported idle, and the collector mostly waits for messages, not for that leader."""
+
+    def hang():
+        if cluster.now > 10:
+            cluster.hung = set(range(0, 48, 3))
+
+    cluster.at_poll = hang
+    slow_transactions(cluster, monkeypatch)
+    collector.run(seconds=70)
+    assert collector.idle_since(time.time() - 30) == set(range(48)) - cluster.hung
+    assert cluster.waited < 0.25 * 60
+
+
+def slow_transactions(cluster, monkeypatch):
+    commit = Progress.commit
+
+    def commit_in_50_ms(*arguments):
+        cluster.now += 0.05
+        commit(*arguments)
+
+    monkeypatch.setattr(Progress, "commit", commit_in_50_ms)
+
+
+@pytest.mark.parametrize("cluster", [120], indirect=True)
+def test_heartbeats_leave_time_for_messages(cluster, collector, monkeypatch):
+    """All heartbeats together take longer than their interval. Polls stay frequent, and each partition still gets its turn."""
+    polls = []
+    cluster.at_poll = lambda: polls.append(cluster.now)
+    slow_transactions(cluster, monkeypatch)
+    collector.run(seconds=30)
+    assert max(later - earlier for earlier, later in pairwise(polls)) < 1
+    assert collector.idle_since(time.time() - 15) == set(range(120))
+
+
+def move_to_another_cluster(cluster, seconds, offset):
+    """The copy of the topic contains these messages, and an operator sets the group's offset."""
+    cluster.topic_id = "second"
+    cluster.logs = [[]]
+    send(cluster, seconds)
+    cluster.commits = {0: (offset, "")}
+
+
+def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
+    """The stored revisions would hide its results. The refusal changes nothing, so it repeats at each start."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, range(120, 200), offset=0)
+    for _ in range(2):
+        with pytest.raises(RecordsDeleted, match="another cluster"):
+            collector.run()
+    assert collector.counts() == [60, 60, 30]
+
+
+def test_a_loop_warns_about_a_topic_with_lower_offsets(cluster, collector, caplog):
+    """A loop stores no checkpoint in the database, so only the revisions of the rows reveal the move."""
+    send(cluster, range(150))
+    collector.run(sink="write")
+    move_to_another_cluster(cluster, range(120, 200), offset=0)
+    collector.run(sink="write")
+    assert "keeps a row that is newer than a result" in caplog.text
+
+
+def test_an_emptied_table_accepts_lower_offsets(cluster, collector):
+    """It has no revisions that could hide a result."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, range(120, 200), offset=0)
+    collector.sql("DELETE FROM results")
+    collector.run()
+    assert collector.counts() == [60, 20]
+
+
+def test_a_topic_that_keeps_its_offsets_continues(cluster, collector):
+    """As after any reset, the window that was open is omitted."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, range(250), offset=150)
+    collector.run()
+    assert collector.counts() == [60, 60, 30, 60, 10]
+
+
+@pytest.mark.parametrize(
+    "code", [KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION]
+)
+@pytest.mark.parametrize("call", ["consume", "store_offsets"])
+def test_one_broker_does_not_know_the_topic(cluster, collector, code, call):
+    """The member rejoins its group instead of ending."""
+
+    def fail_once(**_):
+        del cluster.store_offsets
+        raise KafkaException(KafkaError(code))
+
+    send(cluster, range(70))
+    if call == "consume":
+        cluster.errors.append(item(None, code=code))
+    else:
+        cluster.store_offsets = fail_once
+    collector.run()
+    assert (collector.counts(), cluster.rebalances) == ([60, 10], 2)
+
+
+def test_a_transient_error_does_not_end_the_silence(cluster, collector, caplog):
+    """The client reports the end of the log only once, so the partition must remain idle."""
+
+    def fail_once():
+        if cluster.now > 0.5 and "Timed out" not in caplog.text:
+            cluster.errors.append(item(0, code=KafkaError._TIMED_OUT))
+
+    send(cluster, range(10))
+    cluster.at_poll = fail_once
+    collector.run()
+    assert "Timed out" in caplog.text
+    assert collector.counts() == [10]
+
+
+@both_sinks
+@pytest.mark.parametrize("cluster", [2], indirect=True)
+@pytest.mark.parametrize("assigned", [[], [1]])
+def test_a_partition_without_a_member_is_assigned_again(cluster, collector, sink, assigned, caplog):
+    """Kafka itself would wait for the next rebalance."""
+    send(cluster, range(10))
+    cluster.assignable = assigned
+    collector.run(sink=sink, seconds=30)
+    assert (collector.counts(), cluster.rebalances) == ([10], 2)
+    assert "such as partition 0, so this member rejoins" in caplog.text
+
+
+@pytest.mark.parametrize("cluster", [2], indirect=True)
+@pytest.mark.parametrize("is_brief", [False, True])
+def test_partitions_of_other_members_cause_no_rebalance(cluster, collector, is_brief):
+    """That holds even if a cooperative rebalance leaves a partition without a member during one check."""
+
+    def move():
+        cluster.of_others = [] if is_brief and 10 < cluster.now < 14 else [1]
+
+    cluster.assignable = [0]
+    cluster.at_poll = move
+    collector.run(seconds=30)
+    assert cluster.rebalances == 1
+
+
+def orders(by="order"):
+    return STREAM.filter(lambda event: event["kind"] == "order").window(fs.Tumbling(60), by=by).agg(n=fs.count())
+
+
+@both_sinks
+def test_a_misspelt_column_is_rolled_back(cluster, collector, sink):
+    """The wrong query commits nothing, although its filter omits messages, so the corrected query computes all rows."""
+    for minutes, by in (range(3), "order"), (range(3, 13), "ordre"), (range(13, 15), "order"):
+        for minute in minutes:
+            for second in range(60 * minute, 60 * minute + 60, 10):
+                cluster.send(second, kind="health check")
+                cluster.send(second, kind="order", order=minute)
+        collector.run(orders(by), sink, aside=id)
+    assert collector.counts() == [6] * 15
+
+
+def test_a_member_without_matches_commits(cluster, collector):
+    """Neither a message that cannot be decoded nor a filter that raises an exception is a match."""
+    cluster.logs[0].append(item(0, 0, ms=1, value=b"not JSON"))
+    cluster.send(0)
+    cluster.send(1, kind="health check")
+    collector.run(orders(), aside=id)
+    assert cluster.commits[0][0] == 3
+
+
+@pytest.mark.parametrize("omitted_by", ["filter", "records"])
+def test_paused_commits_are_logged_in_a_busy_partition(cluster, collector, omitted_by, caplog):
+    """One unusable match pauses the commits. The error names that match, although the partition is never idle."""
+
+    def send_more():
+        if len(cluster.logs[0]) == 20:
+            cluster.send(cluster.now, kind="order")
+        cluster.send(cluster.now, kind="health check")
+
+    def only_orders(message):
+        record = json.loads(message.value())
+        return [record] if record["kind"] == "order" else []
+
+    cluster.at_poll = send_more
+    collector.run(orders(), "write", seconds=30, aside=id, records=only_orders if omitted_by == "records" else None)
+    [error] = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
+    assert "no position is committed. The first is bad (position 20, KeyError: 'order')" in error
+    assert cluster.commits[0][0] == 20
