@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import json
+import socket
+import struct
 import subprocess
 from base64 import urlsafe_b64encode
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterable, Iterator, Sized
 from contextlib import contextmanager, suppress
 from functools import partial
 from pathlib import Path
@@ -44,7 +46,7 @@ group.consumer.min.session.timeout.ms=1000
 group.consumer.session.timeout.ms=3000
 group.consumer.min.heartbeat.interval.ms=100
 group.consumer.heartbeat.interval.ms=500
-broker.session.timeout.ms=3000
+broker.session.timeout.ms={session_ms}
 broker.heartbeat.interval.ms=500
 auto.create.topics.enable=false
 leader.imbalance.check.interval.seconds=1
@@ -112,6 +114,21 @@ class Broker:
         """The numbers of the nodes that lead its partitions."""
         return {each.leader for each in self.admin.list_topics(topic, timeout=10).topics[topic].partitions.values()}
 
+    def move_leaders(self, topic: str) -> None:
+        """Make the next replica of each partition its leader, while all nodes keep running."""
+
+        def partitions() -> dict[int, Any]:
+            return self.admin.list_topics(topic, timeout=10).topics[topic].partitions
+
+        replicas = {number: each.replicas[1:] + each.replicas[:1] for number, each in until(partitions).items()}
+        host, port = self.address.split(",")[0].split(":")
+        with socket.create_connection((host, int(port))) as connection:
+            send_frame(connection, _reassignment(topic, replicas))
+            receive_frame(connection)
+        # Once a second, the controller elects the first replica of each partition.
+        wanted = {number: nodes[0] for number, nodes in replicas.items()}
+        until(lambda: {number: each.leader for number, each in partitions().items()} == wanted, self.log)
+
     def delete(self, topic: str) -> None:
         """Delete a topic."""
         [done] = self.admin.delete_topics([topic]).values()
@@ -165,9 +182,44 @@ class Broker:
         return found
 
 
+def send_frame(connection: socket.socket, frame: bytes) -> None:
+    """Send a request or a reply of Kafka's protocol."""
+    connection.sendall(len(frame).to_bytes(4) + frame)
+
+
+def receive_frame(connection: socket.socket) -> bytes:
+    """Receive a request or a reply. Raises ``ConnectionError`` if the other side has closed the connection."""
+    size = int.from_bytes(connection.recv(4, socket.MSG_WAITALL))
+    frame = connection.recv(size, socket.MSG_WAITALL)
+    if size == 0 or len(frame) < size:
+        raise ConnectionError("the connection was closed")
+    return frame
+
+
+def _reassignment(topic: str, replicas: dict[int, list[int]]) -> bytes:
+    """The request AlterPartitionReassignments in version 0, which confluent-kafka does not offer."""
+
+    def length(items: Sized) -> bytes:
+        assert len(items) < 127, "a greater length needs a second byte"
+        return bytes([len(items) + 1])
+
+    no_tags = b"\0"
+    # The API key, its version, the correlation id, and the length of the client id.
+    request = struct.pack(">hhih", 45, 0, 1, 0) + no_tags
+    timeout_ms = 60_000
+    request += timeout_ms.to_bytes(4) + length([topic]) + length(topic) + topic.encode() + length(replicas)
+    for number, nodes in replicas.items():
+        request += number.to_bytes(4) + length(nodes) + b"".join(node.to_bytes(4) for node in nodes) + no_tags
+    return request + no_tags + no_tags  # They end the topic and the request.
+
+
 @contextmanager
-def started(folder: Path, jars: str, replicas: int = 1) -> Iterator[Broker]:
-    """Run brokers that all have each partition. The heap of each one has 256 MB."""
+def started(folder: Path, jars: str, replicas: int = 1, session_s: int = 3) -> Iterator[Broker]:
+    """Run brokers that all have each partition. The heap of each one has 256 MB.
+
+    A broker loses its partitions after ``session_s`` without a heartbeat. A short time suits tests that kill a broker, but a busy
+    machine can exceed it too.
+    """
     controller, *others = (free_port() for _ in range(2 * replicas + 1))
     ports, logins = others[:replicas], others[replicas:]
 
@@ -187,6 +239,7 @@ def started(folder: Path, jars: str, replicas: int = 1) -> Iterator[Broker]:
                 roles, listener = "broker,controller", f",CONTROLLER://127.0.0.1:{controller}"
             settings = own / "server.properties"
             values = {"number": number, "port": port, "controller": controller, "folder": own, "replicas": replicas}
+            values["session_ms"] = 1000 * session_s
             settings.write_text(
                 SETTINGS.format(login=logins[number - 1], roles=roles, listener=listener, **values), encoding="utf-8"
             )

@@ -14,6 +14,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.interpreters import Python
+from tests.waiting import LIMIT_S
 
 if TYPE_CHECKING:
     from tests.kafka.broker import Broker
@@ -23,15 +24,28 @@ if TYPE_CHECKING:
 Job = tuple[subprocess.Popen[bytes], Callable[[], str]]
 
 
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.getgroup("flocktime").addoption(
+        "--trial",
+        metavar="SCENARIO[:FAULT]",
+        help="run only these trials of the Kafka sweep, such as tumbling-resume:ListOffsets-2-break; * matches any text",
+    )
+
+
+def kafka_jars() -> str:
+    """The folder with the libraries of Apache Kafka. Without them, the test is skipped."""
+    jars = os.environ.get("KAFKA_JARS")
+    if not jars:
+        pytest.skip("Apache Kafka is installed by ./check kafka")
+    return jars
+
+
 @pytest.fixture(scope="session")
 def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
     """Apache Kafka with one broker."""
     from tests.kafka.broker import started
 
-    jars = os.environ.get("KAFKA_JARS")
-    if not jars:
-        pytest.skip("Apache Kafka is installed by ./check kafka")
-    with started(tmp_path_factory.mktemp("kafka"), jars) as broker:
+    with started(tmp_path_factory.mktemp("kafka"), kafka_jars(), session_s=LIMIT_S) as broker:
         yield broker
 
 
