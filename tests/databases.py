@@ -37,12 +37,12 @@ def postgres_pair(postgres: str) -> Iterator[tuple[str, str]]:
 
 
 @contextmanager
-def postgres_primary() -> Iterator[str]:
-    """Run a PostgreSQL server. Yields the folder with its socket."""
+def postgres_primary(*settings: str) -> Iterator[str]:
+    """Run a PostgreSQL server with further settings, such as ``"jit=off"``. Yields the folder with its socket."""
     with _folder() as folder:
         data = folder / "data"
         _run(postgres_tool("initdb"), "--no-sync", "--auth=trust", "--username=postgres", "--encoding=UTF8", data)
-        with _started(folder):
+        with _started(folder, *settings):
             yield str(folder)
 
 
@@ -57,9 +57,9 @@ def postgres_replica(primary: str) -> Iterator[str]:
 
 
 @contextmanager
-def _started(folder: Path) -> Iterator[None]:
+def _started(folder: Path, *settings: str) -> Iterator[None]:
     data = folder / "data"
-    options = f"-k {folder} -c listen_addresses='' -c fsync=off"
+    options = f"-k {folder} -c listen_addresses='' -c fsync=off" + "".join(f" -c {each}" for each in settings)
     _run(postgres_tool("pg_ctl"), "start", "--wait", "-D", data, "-l", folder / "log", "-o", options)
     try:
         yield
