@@ -3,8 +3,9 @@
 from __future__ import annotations
 
 import tempfile
+import time
 from collections import Counter
-from concurrent.futures import ThreadPoolExecutor
+from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass, field
 from enum import StrEnum
 from pathlib import Path
@@ -20,6 +21,9 @@ from tests.waiting import LIMIT_S
 
 #: How long a trial waits for progress while other trials run. A trial that runs alone waits for ``LIMIT_S``.
 _PATIENCE_S = 90
+#: How many trials run at once, depending on the load. They mostly wait, so this is far more than the number of cores.
+_LEAST_AT_ONCE = 8
+_MOST_AT_ONCE = 48
 
 
 class Verdict(StrEnum):
@@ -48,14 +52,12 @@ class Sweep:
     """The trials of one scenario.
 
     Attributes:
-        at_once: How many trials run at the same time. They mostly wait, so this is far more than the number of cores.
         always: Faults that each trial gets in addition to its own fault.
     """
 
     broker: Broker
     scenario: Scenario
     folder: Path
-    at_once: int = 40
     always: list[Fault] = field(default_factory=list)
 
     def count_requests(self) -> Counter[str]:
@@ -81,9 +83,12 @@ class Sweep:
         return " ".join(words).strip()
 
     def _perform_together(self, faults: list[Fault]) -> dict[Fault, Outcome]:
-        with ThreadPoolExecutor(self.at_once) as pool:
-            outcomes = pool.map(lambda fault: self._perform(fault, _PATIENCE_S), faults)
-            return dict(zip(faults, outcomes, strict=True))
+        trials = dict[Fault, Future[Outcome]]()
+        with ThreadPoolExecutor(_MOST_AT_ONCE) as pool:
+            for fault in faults:
+                _wait_for_room(list(trials.values()))
+                trials[fault] = pool.submit(self._perform, fault, _PATIENCE_S)
+        return {fault: trial.result() for fault, trial in trials.items()}
 
     def _perform(self, fault: Fault | None, patience_s: float) -> Outcome:
         faults = self.always if fault is None else [*self.always, fault]
@@ -101,3 +106,23 @@ class Sweep:
         elif trial.restarts:
             verdict = Verdict.RESTARTED
         return Outcome(fault, verdict, "", trial.relay.seen, folder)
+
+
+def _wait_for_room(trials: list[Future[Outcome]]) -> None:
+    """Wait until the machine can take another trial. Slow relays would cause timeouts, whose retries add to the load."""
+    while True:
+        running = sum(not trial.done() for trial in trials)
+        if running < _LEAST_AT_ONCE:
+            return
+        if _wakeup_delay_s() < 0.003 and running < _MOST_AT_ONCE:
+            return
+
+
+def _wakeup_delay_s() -> float:
+    """How long a thread of this process, such as a relay, waits for a core and the GIL on average."""
+    count = 20
+    pause_s = 0.01
+    began = time.monotonic()
+    for _ in range(count):
+        time.sleep(pause_s)
+    return (time.monotonic() - began) / count - pause_s

@@ -85,7 +85,7 @@ def test_leaders_move_during_a_resume(scenario, tmp_path, check_trials):
     """
     with started(tmp_path, kafka_jars(), replicas=3, session_s=LIMIT_S) as cluster:
         # Two partitions have at most two leaders, so a reply precedes the third fetch.
-        sweep = Sweep(cluster, scenario, tmp_path, at_once=24, always=[Fault("Fetch", 3, MOVE)])
+        sweep = Sweep(cluster, scenario, tmp_path, always=[Fault("Fetch", 3, MOVE)])
         seen = sweep.count_requests()
         assert seen["OffsetForLeaderEpoch"] > 0
         moves = [Fault(kind, number, MOVE) for kind, number in requests_to_fail(seen)]
