@@ -1,6 +1,6 @@
 """Run the demo, and draw its report's chart of one request for the README. It needs the extra ``demo``.
 
-python -m tools.readme_picture
+python -m tools.pictures.request
 """
 
 import asyncio
@@ -15,7 +15,7 @@ from flocktime.cli.demo.running import perform
 from flocktime.cli.demo.verdict import judge_order
 from flocktime.cli.sim.plot import STYLE
 
-PICTURE = Path(__file__).resolve().parents[1] / "docs/images/request.svg"
+PICTURE = Path(__file__).resolve().parents[2] / "docs/images/request.svg"
 
 
 def main() -> None:
