@@ -3,11 +3,13 @@
 from __future__ import annotations
 
 import doctest
+import io
 import os
 import re
 import subprocess
 import sys
 from collections.abc import Iterator
+from contextlib import redirect_stdout
 from dataclasses import dataclass
 from pathlib import Path
 from typing import Any
@@ -86,6 +88,22 @@ def run(block: Block, namespace: dict[str, Any], folder: Path) -> None:
         # Blank lines in front: what goes wrong is reported with the line of the document.
         code = compile("\n" * (block.line - 1) + source, str(block.path), "exec", dont_inherit=True)
         exec(code, namespace)
+
+
+def shown_output(block: Block, following: Block | None) -> str | None:
+    """The ``text`` block directly after a block, with only a blank line between them."""
+    if following is None or following.language != "text":
+        return None
+    closing_fence = block.line + block.code.count("\n")
+    return following.code if following.line == closing_fence + 3 else None
+
+
+def run_and_compare(block: Block, printed: str | None, namespace: dict[str, Any], folder: Path) -> None:
+    """Run one block in the namespace of its document. It must print exactly the given text."""
+    with redirect_stdout(io.StringIO()) as output:
+        run(block, namespace, folder)
+    if printed is not None:
+        assert _trimmed(output.getvalue()) == _trimmed(printed), f"{block.path.name}, line {block.line}"
 
 
 def run_commands(block: Block, folder: Path) -> None:

@@ -2,7 +2,7 @@
 
 Blocks of one document share a namespace, in order. The word after ``python`` says what happens to a block:
 
-- none: it runs. If it has prompts (``>>>``), its output is compared as well.
+- none: it runs. If it has prompts (``>>>``), or a ``text`` block directly after it, its output is compared as well.
 - ``test``: it goes through pytest as a file of its own.
 - ``program``: it runs in a process of its own, and a ``text`` block after it shows what it prints.
 - ``file``: it is written to the file that its first line names, for the blocks after it.
@@ -24,7 +24,17 @@ import pytest
 from tools.release.absolute_links import README, absolute, for_the_index
 
 import flocktime
-from tests.docs.pages import DOCUMENTS, ELSEWHERE, blocks, name_of, run, run_commands, run_program
+from tests.docs.pages import (
+    DOCUMENTS,
+    ELSEWHERE,
+    blocks,
+    name_of,
+    run,
+    run_and_compare,
+    run_commands,
+    run_program,
+    shown_output,
+)
 from tests.repository import ROOT
 
 
@@ -42,7 +52,7 @@ def test_the_examples_run(path: Path, tmp_path: Path, monkeypatch: pytest.Monkey
         elif block.language in ("python", "py", "pycon") and block.mode not in ELSEWHERE:
             is_in_process = block.mode not in ("file", "test")
             assert not (is_in_process and "instrument(" in block.code), "it would change later tests; use 'program'"
-            run(block, namespace, tmp_path)
+            run_and_compare(block, shown_output(block, following), namespace, tmp_path)
         elif block.language == "console" and block.code.startswith("$ flocktime "):
             run_commands(block, tmp_path)
 
@@ -109,6 +119,18 @@ def test_programs_are_compared(tmp_path: Path) -> None:
     (block,) = blocks(tmp_path / "document.md", "```python program\n1 / 0\n```")
     with pytest.raises(AssertionError, match="ZeroDivisionError"):
         run_program(block, None, tmp_path)
+
+
+def test_printed_output_is_compared(tmp_path: Path) -> None:
+    """A text block directly after an example must be its output. A text block after a paragraph is something else."""
+    block, adjacent, later = blocks(
+        tmp_path / "document.md", "```python\nprint(1)\n```\n\n```text\n1\n```\n\nProse.\n\n```text\n2\n```"
+    )
+    assert shown_output(block, adjacent) == "1\n"
+    assert shown_output(adjacent, later) is None
+    run_and_compare(block, adjacent.code, {}, tmp_path)
+    with pytest.raises(AssertionError, match="line 2"):
+        run_and_compare(block, later.code, {}, tmp_path)
 
 
 def test_blocks_share_a_namespace(tmp_path: Path) -> None:

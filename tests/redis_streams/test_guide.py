@@ -1,5 +1,6 @@
 """The programs of the pipeline guide, extracted from the page and run with the reference's ACL rules."""
 
+import ast
 import json
 import shlex
 import socket
@@ -104,9 +105,9 @@ def wait_until(condition, collector):
     [(GUIDE, "service.py", 4), (GUIDE, "collector.py", 5), ("guide/kafka.md", "kafka_collector.py", 5)],
 )
 def test_the_programs_are_short(page, name, most):
-    """A collector includes its sink. Imports and comments do not count."""
-    lines = source(page, f"# {name}\n").splitlines()
-    assert len([line for line in lines if line and not line.startswith(("#", "import ", "from "))]) <= most
+    """A collector includes its sink. The limit is for statements other than imports, however they are wrapped."""
+    lines = ast.unparse(ast.parse(source(page, f"# {name}\n"))).splitlines()
+    assert len([line for line in lines if line and not line.startswith(("import ", "from "))]) <= most
 
 
 def test_the_program_of_the_readme_stores_a_path(python, server):
@@ -121,21 +122,25 @@ def query_of(program):
 
 
 def test_the_query_is_the_same_text_on_redis_and_kafka():
-    """It includes the filter and the corrections."""
+    """It includes the filter and the corrections. Only its line breaks may differ."""
     query = query_of(source(GUIDE, "# collector.py\n"))
-    assert query == query_of(source("guide/kafka.md", "# kafka_collector.py\n"))
+    on_kafka = query_of(source("guide/kafka.md", "# kafka_collector.py\n"))
+    assert ast.dump(ast.parse(query)) == ast.dump(ast.parse(on_kafka))
     assert ".filter(" in query
     assert "lateness=300, late=fs.Every(1)" in query
 
 
 def test_the_first_programs_store_a_path(python, server):
-    """The script needs no flush, and the query's group shows the lag."""
+    """The script needs no flush, the row is printed as in the guide, and the query's group shows the lag."""
     script = "from service import record; record(7, 'placed'); record(7, 'paid')"
     assert source(GUIDE, script)
     assert python("service", "-c", script).wait(60) == 0
     collector = python("collector", "collector.py")
     wait_until(rows, collector)
     assert rows() == [("7", {"steps": ["placed", "paid"]})]
+    with closing(sqlite3.connect("results.db", timeout=60)) as db:
+        [row] = db.execute("SELECT key, value FROM paths")
+    assert source(GUIDE, "7|") == "|".join(row) + "\n"
     wait_until(lambda: server.client.xinfo_groups("events")[0]["lag"] == 0, collector)
     assert server.client.xinfo_groups("events")[0]["name"] == b"flocktime:paths"
 
@@ -218,7 +223,7 @@ def test_a_restored_backup_heals(python, server, url):
     ms = 1000 * (server.client.time()[0] - 30)
 
     def run(tool):
-        command = shlex.split(source(GUIDE, tool, ("$DATABASE_URL", url)))
+        command = shlex.split(source(GUIDE, tool, ("$DATABASE_URL", url)).replace("\\\n", ""))
         subprocess.run([postgres_tool(tool), *command[1:]], check=True)
 
     def keys():
