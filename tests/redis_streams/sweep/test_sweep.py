@@ -53,7 +53,7 @@ def is_meaningful(scenario, program, fault):
 def run_trial(start_server, database, monkeypatch, caplog, scenario, program, fault):
     """Runs the scenario while the request with this number fails, and returns whether there was such a request."""
     server = start_server("--stream-node-max-entries", "1")  # Otherwise, a trim would keep all of these few entries.
-    set_constants(monkeypatch.setattr, LEASE_S=0.02, SAVE_EVERY_S=3600, POLL_S=0, RETRY_S=0.01)
+    set_constants(monkeypatch.setattr, LEASE_S=0.02, SAVE_EVERY_S=3600, CHECK_S=3600, POLL_S=0, RETRY_S=0.01)
     monkeypatch.setattr(progress, "RETRY_S", 0.01)
     with Trial(server, database, program, fault) as faultless:
         scenario.prepare(faultless)
