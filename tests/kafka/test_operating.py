@@ -1,0 +1,143 @@
+"""The recipes for result tables in production, on a real broker with idle and empty partitions."""
+
+import json
+import threading
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
+
+import pytest
+from confluent_kafka import Producer
+
+import flocktime.stream as fs
+from flocktime.stream.kafka import results
+from tests.kafka.broker import Event, until
+from tests.kafka.jobs import HOUR, now
+from tests.tables.operating import IN_MILLISECONDS, NUMERIC, RECOMPUTE, final_rows, migrate, storing_asides
+from tests.tables.storage import in_postgresql
+
+pytestmark = pytest.mark.processes
+
+TWO_PARTITIONS = "generate_series(0, 0)", "generate_series(0, 1)"
+#: The page's change for a topic with ``CreateTime``.
+WITHOUT_IDLE_UNTIL = "greatest(complete_until, idle_until - interval '1 minute')", "complete_until"
+STREAM = fs.Stream(time="at", unit="ms", max_delay=0).filter(lambda event: "key" in event)
+MINUTES = STREAM.window(fs.Tumbling(60), by="key", lateness=300, late=fs.Every(3600)).agg(n=fs.count())
+
+
+@pytest.fixture
+def database(postgres):
+    with in_postgresql(postgres) as opened:
+        yield opened
+
+
+@pytest.fixture
+def following(broker, monkeypatch):
+    """Follows a topic in a thread. Yields a function that waits for a condition, and fails if the collector has ended."""
+    monkeypatch.setattr("flocktime.stream._table.progress.HEARTBEAT_S", 0.1)
+
+    @contextmanager
+    def run(url, topic, query, **options):
+        def wait(condition):
+            until(lambda: collector.done() or condition())
+            assert not collector.done(), collector.result()
+
+        stop = threading.Event()
+        source = results(query, {"bootstrap.servers": broker.address, "group.id": topic}, topic, stop=stop, **options)
+        with fs.Table(url, "results") as table, ThreadPoolExecutor(1) as thread:
+            collector = thread.submit(table.follow, source)
+            try:
+                yield wait
+            finally:
+                stop.set()
+            collector.result()
+
+    return run
+
+
+def with_default_time(message):
+    """An event without a time is punctual, however busy the machine is."""
+    return [{"at": message.timestamp()[1], **json.loads(message.value())}]
+
+
+def idle_since(database, ms):
+    """The partitions that have been idle after this time."""
+    rows = database.sql(f"SELECT partition FROM flocktime_progress WHERE idle_until > to_timestamp({ms / 1000})")
+    return {partition for (partition,) in rows}
+
+
+def test_idle_partitions_have_final_values_with_log_append_time(broker, database, following):
+    """An early row is selected, although the other partition is empty. A delayed event then changes only its kind."""
+    topic = "final_with_log_append_time"
+    broker.create(topic, 2, message_timestamp_type="LogAppendTime")
+    broker.send(topic, [Event(0, {"key": "a"}, now())])
+    query = STREAM.window(fs.Tumbling(0.1), by="key", lateness=1).agg(n=fs.count())
+    # The broker and the collector share a clock, so the test can shorten the minute.
+    changes = IN_MILLISECONDS, ("300 seconds", "1 second"), ("1 minute", "0.1 seconds")
+    with following(migrate(database, NUMERIC), topic, query, records=with_default_time) as wait:
+        wait(lambda: final_rows(database, *changes, TWO_PARTITIONS))
+        [(start, kind, value)] = database.sql("SELECT window_start, kind, value FROM results")
+        assert (kind, value) == ("early", {"n": 1})
+        broker.send(topic, [Event(0, {"key": "a", "at": int(start)}, int(start))])
+        wait(lambda: database.counts()[0] == (2, 1, 0))
+    assert database.sql("SELECT kind FROM results") == [("on-time",)]
+    assert final_rows(database, *changes, TWO_PARTITIONS) == [("a", {"n": 1})]
+    with_missing_partition = "generate_series(0, 0)", "generate_series(0, 2)"
+    assert final_rows(database, *changes, with_missing_partition) == []
+
+
+def test_a_partition_with_an_open_transaction_is_not_idle(broker, database, following):
+    """The transaction's messages already have their timestamps, so they can still change old rows."""
+    topic = "final_with_a_transaction"
+    broker.create(topic, 2, message_timestamp_type="LogAppendTime")
+    producer = Producer(
+        {"bootstrap.servers": broker.address, "transactional.id": topic, "transaction.timeout.ms": 900_000}
+    )
+    producer.init_transactions(60)
+    producer.begin_transaction()
+    producer.produce(topic, b"{}", partition=0)
+    assert producer.flush(60) == 0
+    with following(migrate(database, NUMERIC), topic, MINUTES) as wait:
+        wait(lambda: idle_since(database, 0))
+        later = now() + 1000
+        wait(lambda: 1 in idle_since(database, later))
+        assert idle_since(database, 0) == {1}
+        producer.commit_transaction(60)
+        wait(lambda: idle_since(database, later) == {0, 1})
+
+
+def test_only_messages_make_rows_final_with_create_time(broker, database, following):
+    """A stalled producer changes the row of an idle partition. A message that the filter omits ends that."""
+    topic = "final_with_create_time"
+    broker.create(topic, 2)
+    past = now() - HOUR
+    event = Event(0, {"key": "a", "at": past}, past)
+    broker.send(topic, [event])
+    changes = IN_MILLISECONDS, WITHOUT_IDLE_UNTIL
+    with following(migrate(database, NUMERIC), topic, MINUTES) as wait:
+        wait(lambda: final_rows(database, IN_MILLISECONDS, TWO_PARTITIONS) == [("a", {"n": 1})])
+        assert final_rows(database, *changes, TWO_PARTITIONS) == []
+        broker.send(topic, [event, Event(0, {}, now())])
+        wait(lambda: database.counts()[0] == (3, 0, 0))
+        assert final_rows(database, *changes, TWO_PARTITIONS) == [], "partition 1 has no complete_until"
+        assert final_rows(database, *changes) == [], "a partition that the statement does not expect counts too"
+        broker.send(topic, [Event(1, {}, now()), event])
+        wait(lambda: database.counts() == [(4, 1, 0), (1, 0, 0)])
+    assert final_rows(database, *changes, TWO_PARTITIONS) == [("a", {"n": 2})]
+
+
+def test_each_message_has_one_aside_after_a_recomputation(broker, database, following):
+    """Equal messages are separate events, whether they differ in their offset or in their partition."""
+    topic = "stored_asides"
+    broker.create(topic, 2)
+    past = now() - HOUR
+    counted = {"key": "a", "at": past}
+    for partition in 0, 1:
+        rejected = [Event(partition, value, now()) for value in (counted, counted, b"\xff\0", None)]
+        broker.send(topic, [Event(partition, counted, past), *rejected])
+    url = migrate(database, NUMERIC)
+    for _ in range(2):
+        database.sql(RECOMPUTE)
+        with storing_asides(url) as store_aside, following(url, topic, MINUTES, aside=store_aside) as wait:
+            wait(lambda: database.counts() == [(5, 2, 2), (5, 2, 2)])
+        assert database.rows() == [("a", {"n": 1}), ("a", {"n": 1})]
+        assert database.sql("SELECT count(*) FROM asides") == [(8,)]
