@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import re
+import signal
 import sqlite3
 from contextlib import closing
 from datetime import datetime
@@ -90,6 +91,12 @@ def check_log(log: str) -> None:
     for line in log.splitlines():
         if _HARMFUL_ADVICE.search(line):
             raise Wrong(f"the log has harmful advice: {line}")
+
+
+def check_exit_code(code: int) -> None:
+    """A collector may end with an exception, but never crashes. Only the trial's own SIGTERM may end it by a signal."""
+    if code < 0 and code != -signal.SIGTERM:
+        raise Wrong(f"a collector has crashed with {signal.Signals(-code).name}")
 
 
 def check_complete_until(snapshot: Snapshot, batch: set[Row]) -> None:

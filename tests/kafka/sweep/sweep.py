@@ -28,7 +28,7 @@ _MOST_AT_ONCE = 48
 
 class Verdict(StrEnum):
     RIGHT = "right"
-    #: The results are right, but a collector ended by itself and was started again.
+    #: The results are right, but a collector ended with an exception and was started again.
     RESTARTED = "restarted"
     #: The trial has shown nothing, because its request was not sent, or the reply had no place for the error code.
     MISSED = "missed"

@@ -35,7 +35,7 @@ class Trial:
         patience_s: The limit of each wait.
 
     Attributes:
-        restarts: How often a collector has ended by itself. It is then started again, as a service manager would do.
+        restarts: How often a collector has ended with an exception. It is then started again, as a service manager would do.
     """
 
     def __init__(
@@ -127,6 +127,7 @@ class Trial:
         collector.process.join(self._patience_s)
         if collector.process.is_alive():
             raise Stalled(f"the collector has not ended within {self._patience_s} s after SIGTERM")
+        checks.check_exit_code(collector.process.exitcode)
         self._collectors.remove(collector)
         self._checked_snapshot()
 
@@ -144,6 +145,7 @@ class Trial:
                 raise Stalled(f"{failure} within {self._patience_s} s")
             for collector in self._collectors:
                 if not collector.process.is_alive():
+                    checks.check_exit_code(collector.process.exitcode)
                     self.restarts += 1
                     collector.start()
             time.sleep(_PAUSE_S)
