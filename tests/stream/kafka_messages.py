@@ -6,6 +6,10 @@ from typing import Any, NamedTuple
 
 import flocktime.stream as fs
 from flocktime.stream.kafka import Partition
+from flocktime.stream.kafka._group import Group
+from flocktime.stream.kafka._limits import Limits
+from flocktime.stream.kafka._plan import Plan
+from flocktime.stream.kafka._start import Start
 from tests.stream.strategies import Log
 
 
@@ -32,12 +36,34 @@ def messages(log: Log) -> list[Message]:
     return [Message(offset, record["received"] * 1000, record) for offset, record in enumerate(records)]
 
 
-def partition(query: fs.Query, **state: Any) -> Partition:
-    """A partition whose query has no arrival."""
+def without_arrival(query: fs.Query) -> fs.Query:
     windowed, stream = query.windowed, query.windowed.stream
     stream = fs.Stream(time="at", unit=stream.unit, max_delay=stream.max_delay, max_lead=stream.max_lead)
     own = stream.window(windowed.window, by="key", lateness=windowed.lateness, early=windowed.early, late=windowed.late)
-    return Partition(own.agg(**dict(query.folds)), lambda value: value, **state)
+    return own.agg(**dict(query.folds))
+
+
+def partition(query: fs.Query, **state: Any) -> Partition:
+    """A partition whose query has no arrival."""
+    return Partition(without_arrival(query), lambda value: value, **state)
+
+
+def plan(query: fs.Query, limits: Any = ()) -> Plan:
+    """The plan that ``results`` would make for such a partition."""
+    return Plan(without_arrival(query), lambda value: value, None, Limits.parse(limits))
+
+
+def started(plan: Plan, start: Start) -> Partition:
+    """The public view of any run. The constructor accepts neither sessions nor a committed offset."""
+    view = Partition.__new__(Partition)
+    view._run = plan.run(0, start)
+    return view
+
+
+def assigned(plan: Plan, topic: Any, member: Any) -> Partition:
+    """Partition 0, as a member resumes it from the group's committed offset."""
+    group = Group("g", topic, member)
+    return started(plan, plan.resumer(group).starts([0], group.committed([0]))[0])
 
 
 def without_early(found: list[Any]) -> list[Any]:

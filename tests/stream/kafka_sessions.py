@@ -8,9 +8,8 @@ from typing import NamedTuple
 import flocktime.stream as fs
 from flocktime import Timestamp
 from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._partition import Partition
-from flocktime.stream.kafka._resuming import Resumer
-from flocktime.stream.kafka._sessions import SessionPartition
+from flocktime.stream.kafka._plan import Plan
+from tests.stream.kafka_messages import assigned
 
 START_MS = 1_772_366_400_000
 NO_COMMIT = (-1, "")
@@ -54,20 +53,17 @@ def resumed(query, log, commit=NO_COMMIT, low=0, limits=()):
     def offsets_at(times):
         return {number: next(at for at in range(low, len(log)) if log[at][0] >= ms) for number, ms in times.items()}
 
-    def new_partition(start, is_whole, before_ms):
-        kind = SessionPartition if isinstance(query.windowed.window, fs.Session) else Partition
-        return kind(query, json.loads, start, is_whole, records=lambda message: message.value(), before_ms=before_ms)
-
     topic = SimpleNamespace(name="t", id="id", describe=list, offsets_at=offsets_at)
     topic.ranges = lambda _: {0: (low, len(log))}
     stored = SimpleNamespace(partition=0, offset=commit[0], metadata=commit[1], error=None, leader_epoch=0)
-    consumer = SimpleNamespace(committed=lambda *_: [stored])
-    return Resumer(topic, consumer, "g", 0, new_partition, limits=Limits.parse(limits)).partitions([0])[0]
+    plan = Plan(query, json.loads, lambda message: message.value(), Limits.parse(limits))
+    return assigned(plan, topic, SimpleNamespace(committed=lambda _: [stored]))
 
 
 def last_commit(query, log):
-    partition = resumed(query, log)
-    return len(log), str(partition._commit(partition._feed(messages(log))[-1], "id"))
+    run = resumed(query, log)._run
+    *_, point = run.outcomes(messages(log))
+    return len(log), str(run.metadata(point, "id"))
 
 
 def model(log, gap, delay, lead, max_ms):

@@ -14,18 +14,17 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 import flocktime.stream as fs
-from flocktime.stream.kafka import Partition, horizon, results
-from flocktime.stream.kafka._commits import Commit
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._resuming import Resumer
-from tests.stream.kafka_messages import COUNTS, Message, messages, panes_of, partition, reading
+from flocktime.stream.kafka import results
+from flocktime.stream.kafka._commits import OffsetMetadata
+from flocktime.stream.kafka._start import Start
+from tests.stream.kafka_messages import COUNTS, Message, assigned, messages, panes_of, partition, plan, reading, started
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, queries
 
 FUTURE_MS = 10**12
 
 
 class Group:
-    """A consumer group on one partition. It answers a ``Resumer`` in place of the topic and the consumer."""
+    """A consumer group on one partition. It answers a ``Resumer`` in place of the topic and the member."""
 
     name, id = "readings", "id"
 
@@ -50,18 +49,13 @@ class Group:
 
     def read(self, end: int | None = None, limits: Iterable[tuple[int, int, int]] = ()) -> list[Any]:
         """Start a member, which reads up to an offset and commits. Returns its panes and asides."""
-
-        def new_partition(start: int, is_whole: bool, before_ms: int | None) -> Partition:
-            return partition(self.query, start=start, is_whole=is_whole, before_ms=before_ms)
-
-        resumer = Resumer(self, self, "group", horizon(self.query)[0], new_partition, limits=Limits.parse(limits))
-        member = resumer.partitions([0])[0]
+        member = assigned(plan(self.query, limits), self, self)
         self.start = member.position
         if not (unread := self.sent[member.position : end]):
             return []
-        *found, checkpoint = member._feed(unread)
-        if checkpoint.position > member.ready and (commit := member._commit(checkpoint, self.id)):
-            self.position, self.metadata = checkpoint.position, str(commit)
+        *found, point = member._run.outcomes(unread)
+        if point.position > member.ready and (commit := member._run.metadata(point, self.id)):
+            self.position, self.metadata = point.position, str(commit)
         return found
 
 
@@ -115,8 +109,7 @@ def test_the_warning_contains_the_remedy(is_still_ahead: bool, caplog: pytest.Lo
 @pytest.mark.parametrize("is_whole", [False, True])
 def test_the_first_message_is_from_the_future(is_whole: bool) -> None:
     """It sets neither the log clock nor the estimate of which windows lack deleted messages."""
-    one = partition(COUNTS, is_whole=is_whole)
-    one._identify(0, Limits.parse([(0, 0, 0)]))
+    one = started(plan(COUNTS, limits=[(0, 0, 0)]), Start(0, is_whole))
     [aside] = one.feed([reading(0, 5000)])
     assert (aside.position, aside.reason, one.clock) == (0, "future", None)
     assert counts(one.feed([reading(1, 1), reading(2, 12), reading(3, 25)]))[10] == 1
@@ -124,9 +117,9 @@ def test_the_first_message_is_from_the_future(is_whole: bool) -> None:
 
 def test_commits_without_limits_keep_their_format() -> None:
     """The checksum is a further number at the end, which earlier releases ignore."""
-    assert str(Commit.parse("flocktime/1 id 1 2 3 4", "")) == "flocktime/1 id 1 2 3 4"
-    assert str(Commit.parse("flocktime/1 id 1", "")) == "flocktime/1 id 1"
-    assert Commit.parse("flocktime/1 id 1 2 3 4 5 6", "") == Commit("id", 1, 2, 3, 4, 5)
+    assert str(OffsetMetadata.parse("flocktime/1 id 1 2 3 4", "")) == "flocktime/1 id 1 2 3 4"
+    assert str(OffsetMetadata.parse("flocktime/1 id 1", "")) == "flocktime/1 id 1"
+    assert OffsetMetadata.parse("flocktime/1 id 1 2 3 4 5 6", "") == OffsetMetadata("id", 1, 2, 3, 4, 5)
 
 
 @pytest.mark.parametrize(

@@ -9,7 +9,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream import kafka
 from flocktime.stream._open_windows.sessions import Sessions
-from flocktime.stream.kafka._output import Checkpoint
+from flocktime.stream.kafka._output import CommitPoint
 from tests.stream.kafka_sessions import (
     NO_COMMIT,
     START_MS,
@@ -66,11 +66,11 @@ class Scenario:
         """Read to the end with random silences. Returns the outcomes, and the possible commits."""
         partition, topic, found = resumed(self.query, self.log, commit, low, self.limits), messages(self.log), []
         while partition.position < len(topic):
-            found += partition._feed(topic[partition.position :][: self.random.randint(1, batch)])
+            found += partition._run.outcomes(topic[partition.position :][: self.random.randint(1, batch)])
             if partition.position >= partition.ready and self.random.random() < 0.3:
                 found += partition.silent((partition.clock or START_MS) + self.random.randrange(20_000))
-        points = [each for each in found if isinstance(each, Checkpoint) and each.position > commit[0]]
-        return found, list({each.position: str(partition._commit(each, "id")) for each in points}.items())
+        points = [each for each in found if isinstance(each, CommitPoint) and each.position > commit[0]]
+        return found, list({each.position: str(partition._run.metadata(each, "id")) for each in points}.items())
 
     def check_restart(self, uninterrupted, commit, low):
         """Compare a new member with a member that never crashed, and return its possible commits."""
@@ -102,7 +102,7 @@ class Scenario:
 def test_two_crashes_at_any_offset_change_no_correction(has_limits, rng, campaign):
     """After a deletion, no pane is wrong, and only sessions near the deleted messages are missing."""
     for number in range(100 if campaign else 3):
-        with patch("flocktime.stream.kafka._partition.BATCH", 1 if number % 2 else 1000):
+        with patch("flocktime.stream.kafka._run.BATCH", 1 if number % 2 else 1000):
             Scenario(rng.getrandbits(32), has_limits).check()
 
 

@@ -14,11 +14,24 @@ from hypothesis import strategies as st
 
 import flocktime.stream as fs
 from flocktime.stream.kafka import Partition, RecordsDeleted, horizon, results
-from flocktime.stream.kafka._commits import Commit
+from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._limits import Limits
+from flocktime.stream.kafka._output import CommitPoint
 from flocktime.stream.kafka._pace import MOST, Pace
-from flocktime.stream.kafka._partition import Checkpoint
+from flocktime.stream.kafka._plan import Plan
+from flocktime.stream.kafka._start import Start
 from flocktime.stream.kafka._topic import LASTING, Topic
-from tests.stream.kafka_messages import COUNTS, Message, messages, panes_of, partition, reading, without_early
+from tests.stream.kafka_messages import (
+    COUNTS,
+    Message,
+    messages,
+    panes_of,
+    partition,
+    plan,
+    reading,
+    started,
+    without_early,
+)
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, outcomes, queries
 
 
@@ -64,12 +77,12 @@ def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log,
             needed = commit.clock - horizon(query)[0]
             start = next((message.at for message in sent[low:position] if message.ms >= needed), position)
             has_lost |= commit.has_lost_messages(low, start)
-            reader = partition(query, start=start, before_ms=commit.greatest_unread(low, start, needed))
-            reader._resume(position, None, commit)
+            before_ms = commit.greatest_unread(low, start, needed)
+            reader = started(plan(query), Start(start, True, before_ms, CommittedOffset(position, None, commit)))
         if unread := sent[reader.position : end]:
-            *outcomes, checkpoint = reader._feed(unread)
+            *outcomes, point = reader._run.outcomes(unread)
             found += outcomes
-            commit, position = Commit.parse(str(reader._commit(checkpoint, "id")), ""), end
+            commit, position = OffsetMetadata.parse(str(reader._run.metadata(point, "id")), ""), end
     expected = panes_of(partition(query).feed(sent)) if sent else []
     if has_lost:
         assert all(pane in expected for pane in panes_of(found))
@@ -80,8 +93,8 @@ def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log,
 def test_old_messages_are_not_needed() -> None:
     """The commit names the first message that the open window may need, and a time that no earlier message exceeds."""
     one = Partition(COUNTS, lambda value: value)
-    checkpoint = one._feed([reading(offset, second) for offset, second in enumerate([1, 5, 18, 19, 22, 25])])[-1]
-    assert one._commit(checkpoint, "id")[:6] == ("id", 25_000, 25_000, 3, 18_000, 0)
+    *_, point = one._run.outcomes([reading(offset, second) for offset, second in enumerate([1, 5, 18, 19, 22, 25])])
+    assert one._run.metadata(point, "id")[:6] == ("id", 25_000, 25_000, 3, 18_000, 0)
 
 
 @pytest.mark.parametrize("value", [None, {"no": "time"}])
@@ -93,11 +106,11 @@ def test_an_unusable_message_moves_the_log_clock(value: Any) -> None:
 
     sent = [reading(0, 1), Message(1, 30_000, value)]
     one = Partition(COUNTS, decode)
-    *outcomes, checkpoint = one._feed(sent)
+    *outcomes, point = one._run.outcomes(sent)
     assert [(pane.start, pane.index) for pane in panes_of(outcomes)] == [(0, 2)]
-    assert one._commit(checkpoint, "id")[:3] == ("id", 1_000, 30_000)
-    upgraded = Partition(COUNTS, decode)
-    upgraded._resume(2, None, Commit.parse("flocktime/1 id 1000", ""))
+    assert one._run.metadata(point, "id")[:3] == ("id", 1_000, 30_000)
+    committed = CommittedOffset(2, None, OffsetMetadata.parse("flocktime/1 id 1000", ""))
+    upgraded = started(Plan(COUNTS, decode, None, Limits()), Start(0, True, committed=committed))
     assert upgraded.feed(sent) == panes_of(outcomes)
 
 
@@ -114,9 +127,9 @@ def test_a_message_has_any_number_of_records() -> None:
         .agg(n=fs.count())
     )
     sent = [reading(0, 1, keys="ab"), reading(1, 2, keys=["a", 5]), reading(2, 20, keys=""), reading(3, 21, keys="aa")]
-    found = Partition(late, json.loads, records=records)._feed(sent)
+    found = list(Partition(late, json.loads, records=records)._run.outcomes(sent))
     shown = [
-        each.position if isinstance(each, Checkpoint | fs.Aside) else (each.key, each.value["n"]) for each in found
+        each.position if isinstance(each, CommitPoint | fs.Aside) else (each.key, each.value["n"]) for each in found
     ]
     assert shown == [1, 2, ("a", 1), ("b", 1), 3, ("a", 3), 4, 4]
     assert [each.value["n"] for each in found[-3].replaces] == [1]  # panes of one window never share an index

@@ -17,7 +17,9 @@ from flocktime.order import Watermark, in_order, in_order_async
 from flocktime.stream.kafka import Partition
 from flocktime.stream.kafka._early import EarlyPanes
 from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._reader import Reader, _Work
+from flocktime.stream.kafka._plan import Plan
+from flocktime.stream.kafka._reader import Reader
+from flocktime.stream.kafka._work import Work
 from flocktime.testing import ManualSource
 from tests.stream.kafka_messages import Message, messages, partition
 from tests.stream.results import awaited
@@ -31,7 +33,7 @@ RECORDS = [{"at": at} for at in (1, 500, 501, 900)]
 @contextmanager
 def batches_of(size):
     with ExitStack() as stack:
-        for module in ("_engine.engine", "kafka._partition", "kafka._reader"):
+        for module in ("_engine.engine", "kafka._run", "kafka._idle", "kafka._work"):
             stack.enter_context(patch(f"flocktime.stream.{module}.BATCH", size))
         yield
 
@@ -115,7 +117,7 @@ def test_the_batch_size_changes_nothing(query, log):
         with batches_of(size):
             found = [run.feed([step]) if isinstance(step, dict) else run.tick(step) for step in log]
             for some in filter(None, (messages(log)[:4], messages(log)[4:])):
-                found += one._feed(some), one.silent(some[-1].ms + 20_000)
+                found += list(one._run.outcomes(some)), one.silent(some[-1].ms + 20_000)
         return repr(found), run.report()
 
     assert transcript(1) == transcript(10**6)
@@ -132,9 +134,9 @@ class KafkaMessage(Message):
 def test_the_kafka_reader_computes_on_demand(value, lateness):
     """The message that ends the pause is acknowledged only after its last pane."""
     query, computed = observed(fs.Stream(unit="s", max_delay=0), lateness=lateness)
-    reader = Reader(query, {}, "topic", None, lambda _: None, limits=Limits())
+    reader = Reader(Plan(query, dict, None, Limits()), {}, "topic", lambda _: None)
     reader._store = reader._yielding.took = lambda *_: None
-    work = _Work(0, Partition(query, dict), [KafkaMessage(0, 1000, {"at": 1}), KafkaMessage(1, 500_000, value)])
+    work = Work(Partition(query, dict)._run, [KafkaMessage(0, 1000, {"at": 1}), KafkaMessage(1, 500_000, value)])
     indexes = []
     while work.is_busy:
         for _, panes in reader._turn(work):
@@ -150,13 +152,13 @@ def test_a_silent_partition_computes_on_demand():
     query, computed = observed(fs.Stream(unit="s", max_delay=0))
     one = Partition(query, dict)
     one.feed([Message(0, 1000, {"at": 1})])
-    panes = one._silent(500_000)
+    panes = one._run.early_panes(500_000)
     early = [next(panes)]
     assert len(computed) == 3
     early += panes
-    assert len(one._early.spans[None]) == 1
+    assert len(one._run._idle._emitted.spans[None]) == 1
     assert [pane.replaces for pane in one.feed([Message(1, 500_000, {"at": 500})])] == [(pane,) for pane in early]
-    assert not one._early.spans
+    assert not one._run._idle._emitted.spans
 
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 4), st.sampled_from([1, 1.0, None]), st.booleans())))

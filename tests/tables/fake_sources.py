@@ -7,7 +7,7 @@ from types import SimpleNamespace
 
 from flocktime.stream._table.sources import redirect_of
 from flocktime.stream.kafka import results as kafka_results
-from flocktime.stream.kafka._resuming import Resumer
+from flocktime.stream.kafka._group import Group
 from flocktime.stream.redis import _scripts
 from flocktime.stream.redis import results as redis_results
 from tests.stream import kafka_sessions as kafka
@@ -92,7 +92,7 @@ class KafkaMember:
         topic.ranges = lambda _: {0: (0, len(self.log))}
         member = SimpleNamespace(committed=lambda _: [group], store=self.store)
         reader._topic, reader._member, reader._stop = topic, member, threading.Event()
-        reader._resumer = Resumer(topic, member, "g", 0, reader._new_partition, limits=reader._limits)
+        reader._resumer = reader._plan.resumer(Group("g", topic, member))
         reader._assign([0])
 
     def offsets_at(self, times):
@@ -105,13 +105,13 @@ class KafkaMember:
     def step(self):
         """Do a little work, and return whether there is more."""
         work, random = self.reader._work[0], self.random
-        partition = work.partition
+        partition = work.run
         self.reader._yielding.size = random.choice([1, 3, 100])
         self.reader._feeding.size = 100
         if work.is_busy:
             assert not list(self.reader._turn(work))
         elif partition.position >= partition.ready and partition.clock and random.random() < 0.3:
-            work.outbox += partition.silent(partition.clock + random.randrange(20_000))
+            work.outbox += partition.early_panes(partition.clock + random.randrange(20_000))
         else:
             work.inbox += self.messages[partition.position :][: random.randint(1, 9)]
         return work.is_busy or partition.position < len(self.messages)

@@ -1,11 +1,11 @@
-"""Compares the settings of a topic with what a query needs. No advice deletes anything."""
+"""Compares the settings of a topic with what a query needs. None of the advised commands deletes messages."""
 
 from __future__ import annotations
 
 from typing import Any, Final
 
 from flocktime._common.log import logger
-from flocktime.stream.kafka._partition import horizon
+from flocktime.stream.kafka._timing import horizon
 from flocktime.stream.kafka._topic import Topic
 from flocktime.stream.query import Query
 from flocktime.stream.windows import Session
@@ -17,7 +17,7 @@ def check_settings(topic: Topic, query: Query) -> None:
     """Log a warning, with the command that corrects it, for each setting that puts results at risk.
 
     Raises:
-        ValueError: the topic is compacted.
+        ValueError: The topic is compacted.
     """
     settings = topic.settings()
     if settings is None:
@@ -31,15 +31,16 @@ def check_settings(topic: Topic, query: Query) -> None:
             "Do not change the policy of this one: retention would then delete its older keys"
         )
     tool = f"kafka-configs.sh --bootstrap-server {topic.servers} --alter --topic {topic.name} --add-config"
-    needed_ms, kept_ms = horizon(query)[0], int(settings.get("retention.ms", -1))
+    needed_ms, _ = horizon(query)
+    kept_ms = int(settings.get("retention.ms", -1))
     if 0 <= kept_ms < needed_ms:
-        needed = (
-            f"{needed_ms / 1000} s{' plus your longest session' if isinstance(query.windowed.window, Session) else ''}"
-        )
+        needed = f"{needed_ms / 1000} s"
+        if isinstance(query.windowed.window, Session):
+            needed += " plus your longest session"
         why = f"keeps messages for {kept_ms / 1000} s, but a restart needs the last {needed}. To add a spare day, run"
         logger("flocktime.stream").warning("%s %s: %s retention.ms=%s", topic.name, why, tool, needed_ms + _DAY_MS)
     max_delay_s: Any = query.windowed.stream.max_delay or 0
-    accepted_lead_ms = settings.get("message.timestamp.after.max.ms")  # since Kafka 3.6
+    accepted_lead_ms = settings.get("message.timestamp.after.max.ms")  # Kafka has this setting since 3.6.
     is_limited = accepted_lead_ms is not None and int(accepted_lead_ms) < 1000 * max_delay_s
     if settings.get("message.timestamp.type") == "CreateTime" and not is_limited:
         why = (

@@ -1,4 +1,4 @@
-"""``EarlyPanes``: what a silent partition has emitted, kept for the ``replaces`` of later panes."""
+"""``EarlyPanes``: stores the early panes of an idle partition, because later panes must list them in ``replaces``."""
 
 from __future__ import annotations
 
@@ -27,16 +27,18 @@ class _Span:
 class EarlyPanes:
     """The early panes that nothing has replaced yet.
 
-    One record is in 1,440 windows of a day that slides every minute. So consecutive panes with the same value are stored once.
+    If a window of a day slides every minute, one record is in 1,440 windows. So consecutive panes with the same value are
+    stored once, as a span.
 
     Attributes:
-        spans: by key, in the order of their numbers.
+        spans: The spans of each key, in the order of their windows' numbers.
     """
 
     def __init__(self) -> None:
         self.spans: dict[Any, list[_Span]] = {}
-        #: By the start of a window: its number, in the order of first use, and how many of its panes are stored.
+        #: The number of each window, by its start. Windows are numbered in the order in which they get their first pane.
         self._numbers: dict[Any, int] = {}
+        #: How many panes of each window are stored, by its start.
         self._sizes = Counter[Any]()
         self._unused = count()
 
@@ -45,7 +47,8 @@ class EarlyPanes:
         if pane.start not in self._numbers:
             self._numbers[pane.start] = next(self._unused)
         self._sizes[pane.start] += 1
-        number, spans = self._numbers[pane.start], self.spans.setdefault(pane.key, [])
+        number = self._numbers[pane.start]
+        spans = self.spans.setdefault(pane.key, [])
         place = bisect_right(spans, number, key=_first)
         span = spans[place - 1] if place else None
         if span and span.last == number - 1 and span.index == pane.index and _is_same(span.value, pane.value):
@@ -54,8 +57,9 @@ class EarlyPanes:
             spans.insert(place, _Span(number, number, dict(pane.value), pane.index))
 
     def pop(self, later: Pane) -> Pane | None:
-        """Remove and return the pane with the key and window of a later pane."""
-        number, spans = self._numbers.get(later.start, -1), self.spans.get(later.key, [])
+        """Remove and return the stored pane that has the same key and window as ``later``, if there is one."""
+        number = self._numbers.get(later.start, -1)
+        spans = self.spans.get(later.key, [])
         place = bisect_right(spans, number, key=_first) - 1
         if place < 0 or spans[place].last < number:
             return None
@@ -75,7 +79,7 @@ class EarlyPanes:
 
 
 def _is_same(one: dict[str, Any], other: dict[str, Any]) -> bool:
-    """Whether one value can stand for the other. The ``==`` of other types than numbers may raise, or ignore a difference."""
+    """Whether two values are interchangeable. Only numbers are compared, because any other ``==`` may raise or be too lax."""
     for name, mine in one.items():
         theirs = other[name]
         if mine is not theirs and not (type(mine) is type(theirs) and type(mine) in (int, float) and mine == theirs):

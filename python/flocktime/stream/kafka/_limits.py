@@ -1,7 +1,7 @@
 """The argument ``max_timestamps``: which messages have a timestamp from the future.
 
-The log alone cannot distinguish such a message from the first message after a long silence, and the reader's clock would give
-each replay other results. So the user states the fact, for offsets that already exist.
+In the log, such a message looks like the first message after a long silence. Comparing it with the reader's own clock would give
+different results in each replay. So the user names the wrong timestamps, for offsets that already exist.
 """
 
 from __future__ import annotations
@@ -48,9 +48,19 @@ class Limits(tuple[Limit, ...]):
         """The limits of one partition."""
         return Limits(limit for limit in self if limit.partition == partition)
 
+    def check_partitions(self, topic: str, numbers: list[int]) -> None:
+        """Raise ``ValueError`` if a limit names a partition that the topic does not have."""
+        for limit in self:
+            if limit.partition not in numbers:
+                raise ValueError(
+                    f"max_timestamps contains partition {limit.partition}, but {topic} has only the partitions "
+                    f"0 to {max(numbers)}. Each entry is (partition, offset, milliseconds)"
+                )
+
     def exclude(self, message: Any) -> bool:
         """Whether the message's timestamp is wrong."""
-        offset, ms = message.offset(), message.timestamp()[1]
+        offset = message.offset()
+        ms = message.timestamp()[1]
         return any(offset <= limit.offset and ms > limit.ms for limit in self)
 
     def checksum(self) -> int:

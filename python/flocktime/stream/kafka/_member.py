@@ -26,8 +26,8 @@ _OWN_SETTINGS: Final = {
     "enable.auto.offset.store": False,
     "auto.commit.interval.ms": 200,
 }
-#: By default, a consumer notices new partitions only after five minutes. The maximum age keeps its usual value, because it would
-#: otherwise shrink with the interval.
+#: By default, a consumer notices new partitions only after five minutes. The client would derive a much shorter maximum age
+#: from the shorter interval, so the age is set to its usual value.
 _REFRESH_SETTINGS: Final = {"topic.metadata.refresh.interval.ms": 2000, "metadata.max.age.ms": 900_000}
 #: Errors from which the client recovers by itself, without skipping a message.
 _TRANSIENT: Final = {
@@ -172,7 +172,8 @@ class Member:
             else:
                 self._handle(error)
         if end is not None:
-            # The event may be from before a rebalance, and some clients count it as a message. So neither offset is enough.
+            # Either offset can be too high. The event may be from before a rebalance that has moved the position back, and some
+            # versions of the client advance the position past the event, as if it were a message.
             end = min(end, self._position(number))
         return Fetched(number, messages, end)
 

@@ -1,4 +1,4 @@
-"""``Output``: puts checkpoints between a partition's outcomes, and holds back the panes that their message may still correct."""
+"""``Output``: puts commit points between a partition's outcomes, and joins the panes that one message causes in one window."""
 
 from __future__ import annotations
 
@@ -9,13 +9,14 @@ from flocktime.stream._open_windows.base import Panes
 from flocktime.stream.outcomes import Aside, Pane
 
 
-class Checkpoint(NamedTuple):
-    """A position that may be committed once all outcomes before it are acknowledged.
+class CommitPoint(NamedTuple):
+    """An offset that may be committed once the sink has acknowledged all outcomes before it.
 
     Attributes:
-        clock, record_clock: as in ``Commit``.
-        message: the last one before the position; ``None`` if none was read.
-        needed_ms: for sessions, the log clock from which a restart must read.
+        position: The next offset to read.
+        clock, record_clock: As in ``OffsetMetadata``.
+        message: The last message before the position, or ``None`` if no message was read.
+        needed_ms: For sessions, the least timestamp of a message that a restart must replay.
     """
 
     position: int
@@ -25,8 +26,12 @@ class Checkpoint(NamedTuple):
     needed_ms: int = 0
 
 
+#: What a partition emits.
+Item = Pane | Aside | CommitPoint
+
+
 class Output:
-    """The outcomes of consecutive messages. One checkpoint follows the outcomes of each message.
+    """The outcomes of consecutive messages. One commit point follows the outcomes of each message.
 
     Args:
         windows: The windows that emit the panes.
@@ -34,26 +39,28 @@ class Output:
     """
 
     def __init__(self, windows: Panes, batch: int) -> None:
-        self._windows, self._has_lateness = windows, windows.keep > windows.delay
-        self._batch = self._release_at = batch
-        self._items: list[Pane | Aside | Checkpoint] = []
+        self._windows = windows
+        self._has_lateness = windows.keep > windows.delay
+        self._batch = batch
+        self._release_at = batch
+        self._items: list[Item] = []
 
-    def add(self, outcomes: list[Pane | Aside], checkpoint: Checkpoint) -> None:
-        """Add outcomes of the message before the checkpoint."""
+    def add(self, outcomes: list[Pane | Aside], point: CommitPoint) -> None:
+        """Add outcomes of the current message, and the commit point after that message."""
         items = self._items
-        if items and cast("Checkpoint", items[-1]).position == checkpoint.position:  # The message has several records.
+        if items and cast("CommitPoint", items[-1]).position == point.position:  # The message has several records.
             items.pop()
         items += outcomes
-        items.append(checkpoint)
+        items.append(point)
 
-    def release(self, message: Any) -> list[Pane | Aside | Checkpoint]:
-        """If many items have accumulated, remove and return the first items, which the current message cannot change."""
+    def release(self, message: Any) -> list[Item]:
+        """If many items have accumulated, remove and return those that further records of the current message cannot change."""
         if len(self._items) < self._release_at:
             return []
         items = self.remaining()
-        settled = items[:-1]  # The last checkpoint must follow any further outcomes of its message.
+        settled = items[:-1]  # The last commit point must follow any further outcomes of its message.
         if self._has_lateness:
-            # The start of a session does not show whether the session has expired.
+            # A pane of an expired window cannot be corrected. Only tumbling and sliding windows show that by their start.
             expired = self._windows.expired_start() if isinstance(self._windows, Aligned) else None
             offset = message.offset()
             for place, item in enumerate(settled):
@@ -64,13 +71,13 @@ class Output:
         self._release_at = self._batch + 2 * len(self._items)  # Doubling keeps the cost of the repeated joins linear.
         return settled
 
-    def remaining(self) -> list[Pane | Aside | Checkpoint]:
+    def remaining(self) -> list[Item]:
         """The items that were not released."""
         return _without_ties(self._items) if self._has_lateness else self._items
 
 
-def _without_ties(found: list[Pane | Aside | Checkpoint]) -> list[Pane | Aside | Checkpoint]:
-    """Join the panes of one window that one message has led to. They have the same index, so a sink could not order them."""
+def _without_ties(found: list[Item]) -> list[Item]:
+    """Join the panes that one message has caused in one window. They have the same index, so a sink could not order them."""
     joined: dict[object, Any] = {}
     for place, item in enumerate(found):
         if isinstance(item, Pane):

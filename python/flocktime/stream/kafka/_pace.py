@@ -4,6 +4,7 @@ from __future__ import annotations
 
 from typing import Final
 
+#: The number of items in the first step, and the most items in any step.
 FIRST: Final = 32
 MOST: Final = 10_000
 #: A step should take at most this long, so that a stop is noticed soon.
@@ -11,13 +12,13 @@ BUDGET_S: Final = 0.5
 
 
 class Pace:
-    """Chooses the number of items of each step by how long the steps before it took.
+    """Chooses the number of items of each step from the durations of the earlier steps.
 
     Args:
-        limit_s: no step may take longer.
+        limit_s: The longest time that a step may take.
 
     Attributes:
-        size: the number of items for the next step.
+        size: The number of items for the next step.
     """
 
     def __init__(self, limit_s: float) -> None:

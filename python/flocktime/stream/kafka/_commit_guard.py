@@ -1,4 +1,4 @@
-"""``Fit``: whether a query fits its topic. A wrong query must not commit, so that a corrected query starts afresh."""
+"""``CommitGuard``: keeps a wrong query from committing, so that the corrected query reads the same messages again."""
 
 from __future__ import annotations
 
@@ -8,7 +8,8 @@ from typing import Final
 from flocktime._common.log import logger
 from flocktime.stream._engine.asides import described_aside, remedy_for
 from flocktime.stream._warnings import Warnings
-from flocktime.stream.kafka._partition import Partition
+from flocktime.stream.kafka._feed import MessageFeed
+from flocktime.stream.kafka._timing import NO_TIME
 from flocktime.stream.outcomes import Aside
 
 #: The query is reported as wrong once this many records were unusable, or were omitted while commits are paused.
@@ -16,12 +17,15 @@ SUSPICIOUS: Final = 100
 _CONSUMED: Final = "only a new group.id reads these messages again"
 
 
-class Fit:
-    """Watches the partitions of a member until a record has reached a window, which proves that the query fits."""
+class CommitGuard:
+    """Watches the partitions of a member until a record has reached a window, which proves that the query fits the topic.
 
-    def __init__(self, topic: str, partitions: Callable[[], Collection[Partition]]) -> None:
+    ``feeds`` returns the feeds of the member's current partitions.
+    """
+
+    def __init__(self, topic: str, feeds: Callable[[], Collection[MessageFeed]]) -> None:
         self._topic = topic
-        self._partitions = partitions
+        self._feeds = feeds
         self._warnings = Warnings(topic)
         self._is_proven = False
         #: Whether a filter or the function ``records`` has omitted a message.
@@ -41,16 +45,16 @@ class Fit:
         """
         return self._is_proven or (self._has_omitted and not self._has_unusable_match)
 
-    def note_progress(self, partition: Partition) -> None:
-        """Take into account what a partition has read, before any of its checkpoints is committed."""
+    def note_progress(self, feed: MessageFeed) -> None:
+        """Take into account what a partition has read, before any of its commit points is committed."""
         if self._is_proven:
             return
-        self._is_proven = partition._has_counted()
-        if partition._skipped or partition._engine.omitted:
+        self._is_proven = feed.has_counted()
+        if feed.skipped or feed.omitted:
             self._has_omitted = True
-        if partition._unusable_match is not None and not self._has_unusable_match:
+        if feed.unusable_match is not None and not self._has_unusable_match:
             self._has_unusable_match = True
-            self._example = partition._unusable_match
+            self._example = feed.unusable_match
             self._has_reported = False  # An earlier report may have said that commits continue.
 
     def note_aside(self, aside: Aside) -> None:
@@ -68,16 +72,16 @@ class Fit:
             return
         if self._has_unusable_match:
             # A busy partition is never idle, and its next match may take days.
-            skipped = sum(each._skipped for each in self._partitions())
+            skipped = sum(each.skipped for each in self._feeds())
             if self._omitted() + skipped >= SUSPICIOUS:
                 self.report_wrong_definition()
         elif not self._asides:
             self._warnings.all_omitted(self._omitted(), is_idle=is_idle, effect=_CONSUMED)
 
     def report_wrong_definition(self) -> None:
-        """Log an error once if no record was usable. To raise it would let a few bad messages end a right job at each start."""
+        """Log once that no record was usable. With an exception, a few bad messages would end a correct job at each start."""
         first = self._example
-        if self._is_proven or self._has_reported or all(each.clock is None for each in self._partitions()):
+        if self._is_proven or self._has_reported or all(each.clock == NO_TIME for each in self._feeds()):
             return
         if first is None and self._omitted():  # The filter has its own warning.
             return
@@ -91,8 +95,11 @@ class Fit:
             effect = f"and {_CONSUMED}" if self.may_commit else "so no position is committed"
             logger("flocktime.stream").error(
                 f"no record of %s could be used so far, {effect}. The first is %s (%s): %s",
-                *(self._topic, first.reason, described_aside(first), remedy),
+                self._topic,
+                first.reason,
+                described_aside(first),
+                remedy,
             )
 
     def _omitted(self) -> int:
-        return sum(each._engine.omitted for each in self._partitions())
+        return sum(each.omitted for each in self._feeds())

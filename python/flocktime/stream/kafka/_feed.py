@@ -1,0 +1,186 @@
+"""``MessageFeed``: decodes the messages of one partition, and adds their records to an engine. It keeps the log clock."""
+
+from __future__ import annotations
+
+import json
+from collections.abc import Callable, Iterable, Iterator, Mapping
+from contextlib import suppress
+from dataclasses import replace
+from functools import partial
+from itertools import takewhile
+from operator import is_not
+from typing import Any, Final
+
+from flocktime._common.interrupts import raise_interrupt
+from flocktime.stream._engine.engine import Engine
+from flocktime.stream._warnings import orders_by_arrival
+from flocktime.stream.kafka._limits import Limits
+from flocktime.stream.kafka._marks import Marks
+from flocktime.stream.kafka._timing import NO_TIME, Timing, moment_converter
+from flocktime.stream.outcomes import Aside
+from flocktime.stream.query import Query
+from flocktime.stream.run import MAX_OPEN
+from flocktime.stream.times import WrongTime
+
+#: The arguments ``decode`` and ``records`` of ``results``.
+Decode = Callable[[Any], Any]
+Records = Callable[[Any], Iterable[Any] | None]
+
+#: The exceptions with which ``decode``, a column or a fold rejects a bad message. Any other exception ends the loop.
+BAD: Final = (ValueError, TypeError, LookupError, ArithmeticError, AttributeError, RecursionError, EOFError)
+#: The position of an aside whose message could not be decoded, until the message's offset replaces it.
+_NO_RECORD: Final = -1
+#: Stands in for a record, and makes the engine return. A message without a record can still cause an aside, or close windows.
+_PAUSE: Final = object()
+_is_record: Final = partial(is_not, _PAUSE)
+_parse: Final = json.JSONDecoder().decode
+
+
+class MessageFeed:
+    """Owns the engine of one partition. A record's arrival is the log clock, which is the greatest message timestamp so far.
+
+    Attributes:
+        message: The message that is being read, or that was read last.
+        clock: The log clock in milliseconds, or ``NO_TIME``.
+        clock_message: The message that has set the log clock.
+        record_clock: What the log clock would be without the messages that had no usable record.
+        skipped: The number of messages for which the function ``records`` has returned no record.
+        unusable_match: The first aside whose record passed the filters, if no record had reached a window before it.
+        has_ignored_field: Whether a record had a field ``flocktime``, although the query orders records by their arrival.
+    """
+
+    def __init__(self, query: Query, decode: Decode, records: Records | None, limits: Limits) -> None:
+        self._decode = _parsed if decode is json.loads else decode
+        self._split = records
+        self._limits = limits
+        self._moment = moment_converter(query.windowed.stream.unit)
+        self._orders_by_arrival = orders_by_arrival(query)
+        #: The value of ``record_clock`` before ``clock_message``.
+        self._earlier_record_clock = NO_TIME
+        self._has_more = False
+        self.message: Any = None
+        self.clock = NO_TIME
+        self.clock_message: Any = None
+        self.record_clock = NO_TIME
+        self.skipped = 0
+        self.unusable_match: Aside | None = None
+        self.has_ignored_field = False
+        self.engine = Engine(self._with_kafka_times(query), MAX_OPEN, stamped=False)
+        self.timing = Timing(query, self.engine)
+
+    @property
+    def omitted(self) -> int:
+        """The number of records that a filter has rejected."""
+        return self.engine.omitted
+
+    def has_counted(self) -> bool:
+        """Whether a record has reached a window."""
+        return self.engine.report().counted > 0
+
+    def steps(self, messages: list[Any], marks: Marks) -> Iterator[None]:
+        """Add the messages, and pause whenever the engine may have outcomes. During a pause, they all belong to ``message``."""
+        records = self._records(messages, marks)
+        self._has_more = True
+        while self._has_more:
+            # The engine raises this error only for its first record, which also becomes an aside. After a restart, any record
+            # can be the first, so the error must not end the loop.
+            with suppress(WrongTime):
+                for _ in self.engine.steps(takewhile(_is_record, records)):
+                    yield from self._close_due_windows()
+            yield from self._close_due_windows()
+
+    def note_aside(self, aside: Aside, offset: int) -> None:
+        """Account for an aside of the message at this offset. Raise the aside's error, unless its type is in ``BAD``."""
+        is_of_record = aside.position is not None
+        if is_of_record and aside.position == self.engine.first_unusable_match and not self.has_counted():
+            self.unusable_match = aside._replace(position=offset)
+        error = aside.error
+        if error is None:
+            return
+        raise_interrupt(error)
+        if isinstance(error, OSError) or not isinstance(error, BAD):  # Some OSErrors are a ValueError too.
+            error.add_note(f"at offset {offset}. If that message is bad, raise a ValueError")
+            raise error
+        if is_of_record:
+            self._note_no_record()
+
+    def _records(self, messages: list[Any], marks: Marks) -> Iterator[Any]:
+        """Yield the records of the messages. For a message without a record, yield ``_PAUSE`` if it may have outcomes."""
+        decode = self._decode
+        split = self._split
+        limits = self._limits
+        for message in messages:
+            self.message = message
+            ms = message.timestamp()[1]
+            if ms > self.clock and not (limits and limits.exclude(message)):
+                if ms >= marks.next_ms:
+                    marks.add(ms, message.offset(), self.clock)
+                self._earlier_record_clock = self.record_clock
+                self.record_clock = ms
+                self.clock = ms
+                self.clock_message = message
+            try:
+                if split is None:
+                    record = decode(message.value())
+                else:
+                    records = _listed(split(message))
+            except Exception as error:
+                self.engine.windows.outcomes.append(Aside(message.value(), _NO_RECORD, "bad", error=error))
+                yield _PAUSE
+                continue
+            if split is None:
+                yield record
+            elif records:
+                yield from records
+            else:
+                self.skipped += 1
+                self._note_no_record()
+                if self._are_windows_due():
+                    yield _PAUSE
+        self._has_more = False
+
+    def _close_due_windows(self) -> Iterator[None]:
+        """A message advances the log clock even if its record is bad, but the engine knows only the arrivals of good records."""
+        if self._are_windows_due():
+            yield from self.engine.tick_steps(self._moment(self.clock))
+        yield
+
+    def _are_windows_due(self) -> bool:
+        return bool(self.timing.ticks(self.clock) >= self.engine.windows.due)
+
+    def _note_no_record(self) -> None:
+        if self.clock_message is self.message:
+            self.record_clock = self._earlier_record_clock
+
+    def _with_kafka_times(self, query: Query) -> Query:
+        """The query with the log clock as its arrival, and by default with the message's timestamp as its event time."""
+        stream = query.windowed.stream
+        arrival = self._clock_in_ms if stream.unit == "ms" else self._clock_as_moment
+        stream = replace(stream, time=stream.time or self._message_time, arrival=arrival)
+        return replace(query, windowed=replace(query.windowed, stream=stream))
+
+    def _clock_in_ms(self, _record: Any) -> int:
+        return self.clock
+
+    def _clock_as_moment(self, _record: Any) -> Any:
+        return self._moment(self.clock)
+
+    def _message_time(self, record: Any) -> Any:
+        if self._orders_by_arrival and isinstance(record, dict) and "flocktime" in record:
+            self.has_ignored_field = True
+        return self._moment(self.message.timestamp()[1])
+
+
+def _parsed(value: bytes) -> Any:
+    """The same result as ``json.loads``. That function takes 1.4 times as long, because it first detects the encoding."""
+    try:
+        return _parse(value.decode())
+    except (ValueError, AttributeError):
+        return json.loads(value)
+
+
+def _listed(records: Iterable[Any] | None) -> list[Any]:
+    """Collect all records of a message first, so that none of them is counted if the function fails halfway."""
+    if isinstance(records, (Mapping, str, bytes)):
+        raise TypeError(f"records must return a list of records, such as [record], not {type(records).__name__}")
+    return [] if records is None else list(records)

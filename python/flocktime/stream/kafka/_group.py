@@ -1,0 +1,63 @@
+"""``Group``: the committed offsets of a consumer group, and the error if Kafka has deleted unread messages."""
+
+from __future__ import annotations
+
+from collections.abc import Iterable
+
+from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._member import Member
+from flocktime.stream.kafka._outcomes import RecordsDeleted
+from flocktime.stream.kafka._topic import Topic
+
+
+class Group:
+    """A consumer group on one topic, as one of its members sees it."""
+
+    def __init__(self, name: str, topic: Topic, member: Member) -> None:
+        self.name = name
+        self.topic = topic
+        self._member = member
+
+    def committed(self, numbers: Iterable[int]) -> dict[int, CommittedOffset]:
+        """The committed offsets of these partitions. An offset of an earlier topic with the same name is ignored."""
+        found = {}
+        for each in self._member.committed(numbers):
+            metadata = OffsetMetadata.parse(each.metadata, f"{self.topic.name}[{each.partition}]")
+            if each.offset >= 0 and (metadata is None or metadata.topic_id == self.topic.id):
+                found[each.partition] = CommittedOffset(each.offset, each.leader_epoch, metadata)
+        return found
+
+    def check_losses(self, own_offsets: dict[int, int]) -> None:
+        """Raise ``RecordsDeleted`` if the next offset of any partition is not in its log.
+
+        The error includes the partitions of other members, so that one reset is enough. ``own_offsets`` are the next offsets of
+        this member, which can be ahead of its commits.
+        """
+        self.topic.describe()
+        offsets = {number: each.offset for number, each in self.committed(self.topic.numbers).items()}
+        for number, offset in own_offsets.items():
+            # While this member was frozen, another member may have read further.
+            offsets[number] = max(offset, offsets.get(number, 0))
+        if losses := losses_at(offsets, self.topic.ranges(offsets)):
+            raise self.deleted(losses)
+
+    def deleted(self, losses: dict[int, str]) -> RecordsDeleted:
+        """The error for these descriptions of losses, by partition. It contains the command that lets the group continue."""
+        topic = self.topic
+        numbers = sorted(losses)
+        what = "; ".join(f"{topic.name}[{number}] {losses[number]}" for number in numbers)
+        return RecordsDeleted(
+            f"{what}. To continue with what Kafka has, stop all members and run: "
+            f"kafka-consumer-groups.sh --bootstrap-server {topic.servers} --group {self.name} "
+            f"--topic {topic.name}:{','.join(map(str, numbers))} --reset-offsets --to-earliest --execute"
+        )
+
+
+def losses_at(offsets: dict[int, int], ranges: dict[int, tuple[int, int]]) -> dict[int, str]:
+    """Describe the loss of each partition whose offset is outside the range of its log."""
+    losses = {}
+    for number, offset in offsets.items():
+        low, high = ranges[number]
+        if not low <= offset <= high:
+            losses[number] = f"was read until offset {offset}, but has only the offsets from {low} to {high}"
+    return losses

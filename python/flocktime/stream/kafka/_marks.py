@@ -1,0 +1,63 @@
+"""``Marks``: the offsets at which the messages of each window begin. A commit names the oldest that is still needed."""
+
+from __future__ import annotations
+
+from collections import deque
+from typing import NamedTuple
+
+from flocktime.stream.kafka._output import CommitPoint
+from flocktime.stream.kafka._timing import NO_TIME, Timing
+
+
+class Mark(NamedTuple):
+    """An offset at which a replay can begin. No message before that offset has a greater timestamp than ``before_ms``."""
+
+    before_ms: int
+    offset: int
+
+
+class Needs(NamedTuple):
+    """What a restart needs from the log. The attributes are those of ``OffsetMetadata``."""
+
+    first_needed: int
+    before_ms: int
+    kept_from_ms: int
+    open_from_ms: int
+
+
+class Marks:
+    """The marks of tumbling or sliding windows. Each mark is the first message that can contain a record for a new window.
+
+    Attributes:
+        next_ms: The first message with at least this timestamp must be passed to ``add``.
+        needed_ms: The ``needed_ms`` of a ``CommitPoint`` after the latest message. Only sessions use it.
+    """
+
+    def __init__(self, timing: Timing, offset: int) -> None:
+        self._timing = timing
+        self._marks = deque([Mark(NO_TIME, offset)])
+        self.next_ms = NO_TIME
+        self.needed_ms = 0
+
+    def begin_at(self, mark: Mark) -> None:
+        """Replace the first mark, once a bound for the timestamps of the unread messages is known."""
+        self._marks[0] = mark
+
+    def add(self, ms: int, offset: int, clock_ms: int) -> None:
+        """Mark a message with this timestamp and offset. ``clock_ms`` is the log clock before that message."""
+        self._marks.append(Mark(max(clock_ms, self._marks[-1].before_ms), offset))
+        self.next_ms = self._timing.first_of_next_window(ms)
+
+    def needs_at(self, point: CommitPoint, clock_ms: int) -> Needs:
+        """What a restart from this point needs. Older marks are dropped, so the points must be passed in order."""
+        needed_from_ms = self._timing.needed_from(clock_ms)
+        mark = self._last_before(needed_from_ms, point.position)
+        kept_from_ms = needed_from_ms + self._timing.lead_ms
+        return Needs(mark.offset, mark.before_ms, kept_from_ms, self._timing.open_from(clock_ms))
+
+    def _last_before(self, needed_from_ms: int, position: int) -> Mark:
+        """The last mark up to ``position`` that precedes all messages with at least this timestamp."""
+        marks = self._marks
+        while len(marks) > 1 and marks[1].before_ms < needed_from_ms and marks[1].offset <= position:
+            marks.popleft()
+        return marks[0]

@@ -1,0 +1,30 @@
+"""The exception and the aside that only Kafka has."""
+
+from __future__ import annotations
+
+from flocktime.stream.outcomes import Aside
+
+
+class RecordsDeleted(Exception):
+    """Kafka has deleted messages that were not yet read, or that an open window needs."""
+
+    __module__ = "flocktime.stream.kafka"
+
+
+class MessageAside(Aside):
+    """An ``Aside`` that identifies its Kafka message. It has the same tuple fields, and ``position`` is the message's offset.
+
+    Attributes:
+        topic: The message's topic.
+        partition: The message's partition number.
+
+    >>> def show(aside):
+    ...     print(aside.topic, aside.partition, aside.position, aside.reason)
+    """
+
+    __module__ = "flocktime.stream.kafka"
+    topic: str | None = None
+    partition: int | None = None
+
+    def __repr__(self) -> str:
+        return f"{super().__repr__().removesuffix(')')}, topic={self.topic!r}, partition={self.partition})"

@@ -1,0 +1,37 @@
+"""``Plan``: a query with the arguments that decide its results. It selects the classes for the query's kind of window."""
+
+from __future__ import annotations
+
+from flocktime.stream.kafka._feed import Decode, Records
+from flocktime.stream.kafka._group import Group
+from flocktime.stream.kafka._limits import Limits
+from flocktime.stream.kafka._resuming import AlignedResumer, Resumer, SessionResumer
+from flocktime.stream.kafka._run import PartitionRun
+from flocktime.stream.kafka._sessions import SessionRun
+from flocktime.stream.kafka._start import Start
+from flocktime.stream.query import Query
+from flocktime.stream.windows import Session
+
+
+class Plan:
+    """Creates the objects that run a query. The constructor raises any error of the query, before anything connects."""
+
+    def __init__(self, query: Query, decode: Decode, records: Records | None, limits: Limits) -> None:
+        self.query = query
+        self.limits = limits
+        self._decode = decode
+        self._records = records
+        self._run_class: type[PartitionRun] = PartitionRun
+        self._resumer_class: type[Resumer] = AlignedResumer
+        if isinstance(query.windowed.window, Session):
+            self._run_class = SessionRun
+            self._resumer_class = SessionResumer
+        self._timing = self.run(0, Start(0, is_whole=True)).feed.timing
+
+    def run(self, number: int, start: Start) -> PartitionRun:
+        """Begin the partition with this number."""
+        limits = self.limits.of(number)
+        return self._run_class(self.query, self._decode, self._records, start, number=number, limits=limits)
+
+    def resumer(self, group: Group) -> Resumer:
+        return self._resumer_class(group, self._timing, self.limits)

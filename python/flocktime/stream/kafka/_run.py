@@ -1,0 +1,223 @@
+"""``PartitionRun``: a query on one partition, as a state machine without I/O.
+
+``MessageFeed`` computes the outcomes of the messages. This module decides which outcomes are emitted: not those that were emitted
+before the restart, and not those of windows that lack messages. It also puts a ``CommitPoint`` after the outcomes of each
+message.
+"""
+
+from __future__ import annotations
+
+import math
+from collections.abc import Iterator
+from itertools import takewhile
+from typing import Any
+
+from flocktime.stream._engine.engine import BATCH
+from flocktime.stream._open_windows.base import new_tuple
+from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._feed import Decode, MessageFeed, Records
+from flocktime.stream.kafka._gap import Gap
+from flocktime.stream.kafka._handover import Handover
+from flocktime.stream.kafka._idle import Idle, IdleWindows
+from flocktime.stream.kafka._limits import Limits
+from flocktime.stream.kafka._marks import Mark, Marks
+from flocktime.stream.kafka._output import CommitPoint, Item, Output
+from flocktime.stream.kafka._start import Start
+from flocktime.stream.kafka._timing import NO_TIME
+from flocktime.stream.kafka._warnings import SkewWarning
+from flocktime.stream.outcomes import Aside, Pane
+from flocktime.stream.query import Query
+
+
+class PartitionRun:
+    """The tumbling or sliding windows of the partition ``number``. ``limits`` are that partition's ``max_timestamps``.
+
+    The methods that return an iterator compute on demand. Exhaust each iterator before you call the next such method.
+
+    Attributes:
+        position, end, ready, epoch, silent_from, is_whole: As in the public ``Partition``.
+        feed: Reads the messages, and counts what has become of them.
+    """
+
+    def __init__(
+        self, query: Query, decode: Decode, records: Records | None, start: Start, *, number: int, limits: Limits
+    ) -> None:
+        self.number = number
+        self.position = start.offset
+        self.end = start.offset if start.end is None else start.end
+        self.ready = start.ready
+        self.epoch = math.inf
+        if start.committed is not None and start.committed.leader_epoch is not None:
+            self.epoch = start.committed.leader_epoch
+        self.silent_from = math.inf
+        self.is_whole = start.is_whole
+        self.feed = MessageFeed(query, decode, records, limits)
+        self._start = start
+        self._limits = limits
+        self._marks = self._new_marks(query)
+        self._idle = self._new_idle()
+        self._gap = Gap(is_skipped=start.is_skipping)
+        self._skew = SkewWarning(query.windowed, self.feed.timing.wait_ms)
+        #: After a change of the query, it collects the results that replace the unfinished windows, until the replay ends.
+        self._handover: Handover | None = None
+        if start.unfinished is not None:
+            self._handover = Handover(start.unfinished, self.feed.timing, start.ready)
+        if start.before_ms is not None:
+            self._begin_after(start.before_ms)
+        if start.first_mark_ms is not None:
+            self._marks.begin_at(Mark(start.first_mark_ms, start.offset))
+
+    @property
+    def clock(self) -> int | None:
+        """The log clock in milliseconds, or ``None`` before the first message."""
+        return None if self.feed.clock == NO_TIME else self.feed.clock
+
+    def has_changed(self, messages: list[Any]) -> bool:
+        """Whether a replayed message is from a later leader than the commit. The brokers have then lost the original message."""
+        replayed = takewhile(lambda message: message.offset() < self.ready, messages)
+        return any((message.leader_epoch() or 0) > self.epoch for message in replayed)
+
+    def outcomes(self, messages: list[Any]) -> Iterator[Item]:
+        """Add the next messages. A commit point follows the outcomes of each message, and the last message."""
+        if self._handover is not None:
+            replayed = [message for message in messages if message.offset() < self.ready]
+            messages = messages[len(replayed) :]
+            if replayed:  # Nothing may be committed before the handover's panes are emitted.
+                yield from (each for each in self._read(replayed) if not isinstance(each, CommitPoint))
+            yield from self.pass_to(self.ready if messages else self.position)
+        if messages:
+            yield from self._read(messages)
+
+    def pass_to(self, position: int) -> list[Item]:
+        """Pass offsets without a message, such as transaction markers. At the end of the replay, emit the handover's panes."""
+        self.position = max(self.position, position)
+        items: list[Item] = []
+        if self._handover is not None and self.position >= self.ready:
+            items += self._handover.panes.values()
+            self._handover = None
+        items.append(self._commit_point(self.position))
+        return items
+
+    def early_panes(self, now_ms: int) -> Iterator[Pane | Aside]:
+        """Yield an early pane for each window that is due by ``now_ms``, once per silence. The replay must have ended."""
+        self.ready = -1  # From now on, even outcomes at the committed offset are new.
+        if self.clock is None:
+            return
+        for batch in self._idle.batches(now_ms, self.position):
+            emitted = self._to_emit(batch, self.position)
+            self._idle.remember(emitted)
+            yield from emitted
+
+    def is_progress(self, point: CommitPoint) -> bool:
+        """Whether a point is worth committing. The points of the replay are not."""
+        return point.position > self.ready or (self._start.commits_again and point.position == self.ready)
+
+    def offset_to_commit(self, point: CommitPoint, topic_id: str) -> CommittedOffset | None:
+        """What to commit for a point, or ``None`` if there has never been a message. The points must be passed in order."""
+        metadata = self.metadata(point, topic_id)
+        if metadata is None:
+            return None
+        leader_epoch = 0 if self.epoch == math.inf else int(self.epoch)
+        if point.message is not None:
+            leader_epoch = max(leader_epoch, point.message.leader_epoch() or 0)
+        return CommittedOffset(point.position, leader_epoch, metadata)
+
+    def metadata(self, point: CommitPoint, topic_id: str) -> OffsetMetadata | None:
+        """The metadata of ``offset_to_commit``."""
+        clock = point.clock
+        record_clock = point.record_clock
+        if (
+            committed := self._start.metadata
+        ):  # The replay may have missed the message that set the committed log clock.
+            clock = max(clock, committed.clock)
+            record_clock = max(record_clock, committed.record_clock)
+        if clock == NO_TIME:
+            return None
+        needs = self._marks.needs_at(point, clock)
+        return OffsetMetadata(
+            topic_id,
+            record_clock=max(0, record_clock),
+            clock=clock,
+            first_needed=needs.first_needed,
+            before_ms=max(-1, needs.before_ms),
+            limits=self._limits.checksum(),
+            timing=self.feed.timing.checksum,
+            kept_from_ms=needs.kept_from_ms,
+            open_from_ms=needs.open_from_ms,
+        )
+
+    def _read(self, messages: list[Any]) -> Iterator[Item]:
+        end = messages[-1].offset() + 1
+        if self.clock is None:
+            # The record of a message with a wrong timestamp arrives at the log clock. Without a log clock, it must be rejected.
+            wrong = list(takewhile(self._limits.exclude, messages))
+            yield from (Aside(each.value(), each.offset(), "future") for each in wrong if each.offset() >= self.ready)
+            messages = messages[len(wrong) :]
+            if not messages:
+                yield from self.pass_to(end)
+                return
+        if not self.is_whole and self._gap.last_start is None:
+            self._begin_after(self._estimate_before(messages[0].timestamp()[1]))
+        output = Output(self.feed.engine.windows, BATCH)
+        if self.position < end:
+            for _ in self.feed.steps(messages, self._marks):
+                position = self.feed.message.offset() + 1
+                if outcomes := self._to_emit(self.feed.engine.take(), position):
+                    output.add(outcomes, self._commit_point(position))
+                yield from output.release(self.feed.message)
+            self.position = end
+        self._idle.wake()
+        yield from output.remaining()
+        yield self._commit_point(end)
+
+    def _to_emit(self, outcomes: list[Pane | Aside], position: int) -> list[Pane | Aside]:
+        """Select among the outcomes of the message before ``position``. An aside gets its offset, and a pane its index."""
+        is_new = position > self.ready
+        # A pre-release did not let bad messages advance the log clock, so it did not emit the windows that they close. The replay
+        # emits those windows, and recognises them by a log clock that exceeds the committed log clock.
+        committed = self._start.metadata
+        are_panes_new = is_new or (committed is not None and self.feed.clock > committed.clock)
+        handover = self._handover
+        found: list[Pane | Aside] = []
+        for outcome in outcomes:
+            is_handed_over = handover is not None and handover.includes(outcome)
+            if isinstance(outcome, Aside):
+                self._note_aside(outcome, position - 1)
+                if is_new or is_handed_over:
+                    found.append(outcome if outcome.position is None else outcome._replace(position=position - 1))
+            elif self._gap.affects(outcome):
+                if is_new or is_handed_over:
+                    found += self._gap.asides_for(outcome)
+            elif handover is not None and is_handed_over:
+                handover.hold(outcome, position)
+            elif are_panes_new:
+                # This sets ``index`` and ``replaces``, and is much faster than ``_replace``.
+                found.append(new_tuple(Pane, (*outcome[:6], position, self._idle.replaced_by(outcome))))
+        return found
+
+    def _note_aside(self, aside: Aside, offset: int) -> None:
+        self.feed.note_aside(aside, offset)
+        if aside.error is None and aside.reason == "late":
+            self._skew.check(self.feed.message, self.feed.clock_message, self.number, self.end)
+
+    def _commit_point(self, position: int) -> CommitPoint:
+        feed = self.feed
+        return new_tuple(CommitPoint, (position, feed.clock, feed.record_clock, feed.message, self._marks.needed_ms))
+
+    # ``SessionRun`` overrides the following methods, and ``metadata``.
+
+    def _new_marks(self, _query: Query) -> Marks:
+        return Marks(self.feed.timing, self.position)
+
+    def _new_idle(self) -> Idle:
+        return IdleWindows(self.feed)
+
+    def _estimate_before(self, first_ms: int) -> int:
+        """Bound the timestamps of the missing messages by the first message, whose producer lags by at most ``wait_ms``."""
+        return first_ms + self.feed.timing.wait_ms - 1
+
+    def _begin_after(self, before_ms: int) -> None:
+        """Omit the windows to which a missing message with at most this timestamp could belong."""
+        timing = self.feed.timing
+        self._marks.begin_at(Mark(before_ms, self.position))
+        self._gap.last_start = timing.moment(before_ms + timing.lead_ms)

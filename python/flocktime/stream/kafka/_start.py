@@ -1,0 +1,42 @@
+"""``Start``: where and how a member begins a partition. A ``Resumer`` chooses it, and a ``PartitionRun`` carries it out."""
+
+from __future__ import annotations
+
+from dataclasses import dataclass
+
+from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._handover import Unfinished
+
+
+@dataclass(frozen=True)
+class Start:
+    """The *replay* reads from ``offset`` to the committed offset. It rebuilds the open windows, and emits nothing."""
+
+    #: The first offset to read.
+    offset: int
+    #: True if no window needs a message before ``offset``.
+    is_whole: bool
+    #: An upper bound for the timestamps of the missing messages. Windows that they could belong to are omitted. If it is ``None``
+    #: and ``is_whole`` is false, the bound is estimated from the first message.
+    before_ms: int | None = None
+    #: The offset at which the replay ends, with flocktime's metadata. Without it, there is no replay.
+    committed: CommittedOffset | None = None
+    #: The windows that an earlier query has left unfinished, if the query has changed.
+    unfinished: Unfinished | None = None
+    #: For sessions, the committed bound for the timestamps of all messages before ``offset``. The next commit may repeat it.
+    first_mark_ms: int | None = None
+    #: Whether to commit at the end of the replay, even if no further message arrives.
+    commits_again: bool = False
+    #: Whether Kafka still has messages before ``offset``.
+    is_skipping: bool = False
+    #: The partition's end offset, if it is known.
+    end: int | None = None
+
+    @property
+    def ready(self) -> int:
+        """The first offset whose results are emitted."""
+        return self.offset if self.committed is None else self.committed.offset
+
+    @property
+    def metadata(self) -> OffsetMetadata | None:
+        return None if self.committed is None else self.committed.metadata

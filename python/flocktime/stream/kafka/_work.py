@@ -1,0 +1,53 @@
+"""``Work``: the messages that wait for a partition's run, and the outcomes that wait for the sink."""
+
+from __future__ import annotations
+
+from collections import deque
+from collections.abc import Iterator
+from dataclasses import dataclass, field
+from itertools import islice
+from typing import Any
+
+from flocktime._common.steady import monotonic
+from flocktime.stream._engine.engine import BATCH
+from flocktime.stream.kafka._output import CommitPoint, Item
+from flocktime.stream.kafka._run import PartitionRun
+
+
+@dataclass(eq=False)
+class Work:
+    """One partition of a member.
+
+    Attributes:
+        run: The partition's windows.
+        inbox: The messages that the run has not read yet.
+        end: The offset after those messages, if the client has reached the end of the log.
+        batches: A computation in progress. Each step adds a batch to the outbox, and yields true if more batches may follow.
+        outbox: The outcomes and commit points that the sink has not received yet.
+        acknowledged: The latest commit point that the sink has acknowledged, until it is stored.
+    """
+
+    run: PartitionRun
+    inbox: list[Any] = field(default_factory=list)
+    end: int | None = None
+    batches: Iterator[bool] | None = None
+    outbox: deque[Item] = field(default_factory=deque)
+    acknowledged: CommitPoint | None = None
+
+    @property
+    def number(self) -> int:
+        return self.run.number
+
+    @property
+    def is_busy(self) -> bool:
+        return bool(self.inbox or self.batches or self.outbox) or self.end is not None
+
+    @property
+    def is_silent(self) -> bool:
+        return not self.is_busy and monotonic() >= self.run.silent_from
+
+    def fill(self, outcomes: Iterator[Item]) -> bool:
+        """Move one batch to the outbox, and return whether more outcomes may follow."""
+        batch = list(islice(outcomes, BATCH))
+        self.outbox += batch
+        return len(batch) == BATCH
