@@ -2,14 +2,18 @@
 
 import threading
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import closing
 
 import pytest
 from confluent_kafka.admin import NewPartitions
 
 import flocktime.stream as fs
 from flocktime.stream.kafka import results
+from tests.interpreters import run_python
 from tests.kafka.broker import Event, until
 from tests.kafka.jobs import HOUR, now
+from tests.kafka.sweep.faults import OUTAGE, Fault
+from tests.kafka.sweep.relay import Relay
 
 pytestmark = pytest.mark.processes
 
@@ -58,3 +62,26 @@ def test_a_new_partition_is_read(broker, member, monkeypatch):
         read_until(0, config, topic)
         grow()
         read_until(1, config, topic)
+
+
+WAITS_FOR_ITS_COORDINATOR = """
+import sys, time
+from flocktime.stream.kafka import _topic
+
+_topic.ATTEMPT_S = 1
+_topic.GROUP_PATIENCE_S = float(sys.argv[2])
+topic = _topic.Topic("any", {"bootstrap.servers": sys.argv[1]}, stop=None)
+topic.ask_about_group("any")
+time.sleep(3)
+topic.check_in_background()
+topic.ask_about_group("any").exception()
+time.sleep(1)
+"""
+
+
+@pytest.mark.parametrize("patience_s", [600, 1])
+def test_the_check_of_assignments_survives_an_outage(broker, patience_s, monkeypatch):
+    """librdkafka aborts the process if the coordinator returns after that request has timed out."""
+    monkeypatch.setattr("tests.kafka.sweep.relay.OUTAGE_S", 6)
+    with closing(Relay(broker.address, [Fault("ApiVersions", 1, OUTAGE)], move_leaders=list)) as relay:
+        run_python("-P", "-c", WAITS_FOR_ITS_COORDINATOR, relay.address, str(patience_s))

@@ -211,14 +211,15 @@ def test_a_partition_without_a_member_is_assigned_again(cluster, collector, sink
 
 
 @pytest.mark.parametrize("cluster", [2], indirect=True)
-@pytest.mark.parametrize("is_brief", [False, True])
-def test_partitions_of_other_members_cause_no_rebalance(cluster, collector, is_brief):
-    """That holds even if a cooperative rebalance leaves a partition without a member during one check."""
+@pytest.mark.parametrize(("own", "unassigned_s"), [([0], 0), ([0], 15), ([], 4)])
+def test_partitions_of_other_members_cause_no_rebalance(cluster, collector, own, unassigned_s):
+    """That holds even while a cooperative rebalance leaves a partition without a member."""
 
     def move():
-        cluster.of_others = [] if is_brief and 10 < cluster.now < 14 else [1]
+        is_moving = 10 < cluster.now < 10 + unassigned_s
+        cluster.of_others = [0] if is_moving else [0, 1]
 
-    cluster.assignable = [0]
+    cluster.assignable = own
     cluster.at_poll = move
     collector.run(seconds=30)
     assert cluster.rebalances == 1
@@ -238,6 +239,18 @@ def test_a_misspelt_column_is_rolled_back(cluster, collector, sink):
                 cluster.send(second, kind="order", order=minute)
         collector.run(orders(by), sink, aside=id)
     assert collector.counts() == [6] * 15
+
+
+@pytest.mark.parametrize("cluster", [2], indirect=True)
+def test_an_unusable_match_pauses_only_its_partition(cluster, collector):
+    """The progress of that partition waits too, because a corrected query would add rows."""
+    for second in range(0, 200, 10):
+        cluster.send(second, 0, kind="order")
+        cluster.send(second, 1, kind="health check")
+    collector.run(orders(), aside=id)
+    assert {number: offset for number, (offset, _) in cluster.commits.items()} == {1: 20}
+    progress = "SELECT complete_until IS NULL, idle_until IS NULL, bad FROM flocktime_progress ORDER BY partition"
+    assert collector.sql(progress) == [(True, True, 20), (False, False, 0)]
 
 
 def test_a_member_without_matches_commits(cluster, collector):
@@ -265,5 +278,6 @@ def test_paused_commits_are_logged_in_a_busy_partition(cluster, collector, omitt
     cluster.at_poll = send_more
     collector.run(orders(), "write", seconds=30, aside=id, records=only_orders if omitted_by == "records" else None)
     [error] = [record.getMessage() for record in caplog.records if record.levelno == logging.ERROR]
-    assert "no position is committed. The first is bad (position 20, KeyError: 'order')" in error
+    assert "no position is committed" in error
+    assert "The first is bad (partition 0, position 20, KeyError: 'order')" in error
     assert cluster.commits[0][0] == 20

@@ -14,7 +14,7 @@ from typing import Any, Final
 from flocktime._common.steady import monotonic
 from flocktime.stream.kafka._topic import Topic, assigned_partitions
 
-#: The time between two checks. A member that reads all partitions sends no request.
+#: The usual time between two checks. A member that reads all partitions sends no request.
 INTERVAL_S: Final = 4.0
 
 
@@ -25,34 +25,50 @@ class AssignmentCheck:
         self._topic = topic
         self._group = group
         self._answer: Future[Any] | None = None
+        #: It doubles after each finding, so that a group which no rebalance can repair is not disturbed for ever.
+        self._interval_s = INTERVAL_S
         self._next_check = monotonic() + INTERVAL_S
-        #: The partitions that had no member in the previous answer.
+        #: The partitions that this member has ever seen assigned.
+        self._seen_assigned: set[int] = set()
+        #: The partitions that seemed to have no member in the previous answer.
         self._suspects: set[int] = set()
 
     def unread_partitions(self, own: Collection[int]) -> set[int]:
-        """Return the partitions that had no member in two answers in a row. ``own`` contains this member's partitions.
-
-        One answer is not enough, because a cooperative rebalance pauses between revoking a partition and assigning it again.
-        """
-        if self._answer is None:
+        """Return the partitions that had no member in two answers in a row. ``own`` contains this member's partitions."""
+        self._seen_assigned.update(own)
+        if self._answer is None or not self._answer.done():
             if monotonic() >= self._next_check:
                 self._ask(own)
             return set()
-        if not self._answer.done():
-            return set()
-        assigned = assigned_partitions(self._answer, self._topic.name)
+        unassigned = self._unassigned(assigned_partitions(self._answer, self._topic.name), own)
         self._answer = None
-        unassigned = set()
-        # An answer that lacks this member's own partitions is outdated, or is from a service that hides assignments.
-        if assigned is not None and assigned.issuperset(own):
-            unassigned = set(self._topic.numbers) - assigned
         confirmed = unassigned & self._suspects
         self._suspects = unassigned - confirmed
+        if confirmed:
+            self._interval_s *= 2
         return confirmed
 
     def _ask(self, own: Collection[int]) -> None:
-        self._next_check = monotonic() + INTERVAL_S
-        if set(self._topic.numbers).issubset(own):
-            self._suspects = set()
-        else:
+        self._next_check = monotonic() + self._interval_s
+        if self._suspected(set(own), own):
             self._answer = self._topic.ask_about_group(self._group)
+        else:
+            self._suspects = set()
+
+    def _unassigned(self, assigned: set[int] | None, own: Collection[int]) -> set[int]:
+        # An answer that lacks this member's own partitions is outdated, or is from a service that hides assignments.
+        if assigned is None or not assigned.issuperset(own):
+            return set()
+        self._seen_assigned |= assigned
+        if assigned.issuperset(self._topic.numbers):
+            self._interval_s = INTERVAL_S
+        return self._suspected(assigned, own)
+
+    def _suspected(self, assigned: set[int], own: Collection[int]) -> set[int]:
+        """The partitions outside ``assigned`` for which this member would force a rebalance.
+
+        A cooperative rebalance leaves a moving partition unassigned until its former owner polls, which can take minutes. A
+        member with partitions must not give them up for that, so it watches only partitions that it has never seen assigned.
+        """
+        ignored = assigned | self._seen_assigned if own else assigned
+        return set(self._topic.numbers) - ignored

@@ -8,8 +8,8 @@ from typing import Final
 from flocktime._common.log import logger
 from flocktime.stream._engine.asides import described_aside, remedy_for
 from flocktime.stream._warnings import Warnings
-from flocktime.stream.kafka._feed import MessageFeed
-from flocktime.stream.kafka._timing import NO_TIME
+from flocktime.stream.kafka._outcomes import located
+from flocktime.stream.kafka._run import PartitionRun
 from flocktime.stream.outcomes import Aside
 
 #: The query is reported as wrong once this many records were unusable, or were omitted while commits are paused.
@@ -20,42 +20,44 @@ _CONSUMED: Final = "only a new group.id reads these messages again"
 class CommitGuard:
     """Watches the partitions of a member until a record has reached a window, which proves that the query fits the topic.
 
-    ``feeds`` returns the feeds of the member's current partitions.
+    ``runs`` returns the member's current partitions. A *match* is a record that has passed the filters.
     """
 
-    def __init__(self, topic: str, feeds: Callable[[], Collection[MessageFeed]]) -> None:
+    def __init__(self, topic: str, runs: Callable[[], Collection[PartitionRun]]) -> None:
         self._topic = topic
-        self._feeds = feeds
+        self._runs = runs
         self._warnings = Warnings(topic)
         self._is_proven = False
         #: Whether a filter or the function ``records`` has omitted a message.
         self._has_omitted = False
-        #: Whether a record has passed the filters, and then became an aside. This includes the replay after a restart.
         self._has_unusable_match = False
         self._has_reported = False
+        #: The aside that the report shows, which is the first unusable match if there is one.
         self._example: Aside | None = None
         self._asides = 0
 
-    @property
-    def may_commit(self) -> bool:
-        """Whether offsets may be committed.
+    def may_commit(self, run: PartitionRun) -> bool:
+        """Whether this partition may commit the messages that it has read.
 
-        A member's partitions may never match the filter, so omitted messages are usually enough. But if there were matches, and
-        all of them were unusable, a column is probably misspelt.
+        A partition may never contain a match, so omitted messages are usually committed. But if it has matches, and no match of
+        this member was usable, a column is probably misspelt. That includes the matches in the replay after a restart.
         """
-        return self._is_proven or (self._has_omitted and not self._has_unusable_match)
+        return self._is_proven or (self._has_omitted and run.feed.unusable_match is None)
 
-    def note_progress(self, feed: MessageFeed) -> None:
-        """Take into account what a partition has read, before any of its commit points is committed."""
+    def note_progress(self, run: PartitionRun) -> bool:
+        """Take into account what a partition has read. Returns true if that may allow commits which were held back."""
         if self._is_proven:
-            return
+            return False
+        feed = run.feed
         self._is_proven = feed.has_counted()
-        if feed.skipped or feed.omitted:
-            self._has_omitted = True
         if feed.unusable_match is not None and not self._has_unusable_match:
             self._has_unusable_match = True
-            self._example = feed.unusable_match
+            self._example = located(feed.unusable_match, self._topic, run.number)
             self._has_reported = False  # An earlier report may have said that commits continue.
+        if (feed.skipped or feed.omitted) and not self._has_omitted:
+            self._has_omitted = True
+            return True
+        return self._is_proven
 
     def note_aside(self, aside: Aside) -> None:
         if self._is_proven:
@@ -71,8 +73,8 @@ class CommitGuard:
         if self._is_proven:
             return
         if self._has_unusable_match:
-            # A busy partition is never idle, and its next match may take days.
-            skipped = sum(each.skipped for each in self._feeds())
+            # A busy partition is never idle, and its next match may take days. So do not wait for silence to report the pause.
+            skipped = sum(run.feed.skipped for run in self._runs())
             if self._omitted() + skipped >= SUSPICIOUS:
                 self.report_wrong_definition()
         elif not self._asides:
@@ -80,26 +82,32 @@ class CommitGuard:
 
     def report_wrong_definition(self) -> None:
         """Log once that no record was usable. With an exception, a few bad messages would end a correct job at each start."""
-        first = self._example
-        if self._is_proven or self._has_reported or all(each.clock == NO_TIME for each in self._feeds()):
+        if self._is_proven or self._has_reported or all(run.clock is None for run in self._runs()):
             return
-        if first is None and self._omitted():  # The filter has its own warning.
+        example = self._example
+        if example is None and self._omitted():  # ``check_filter`` logs that case.
             return
         self._has_reported = True
-        if first is None:
+        if example is None:
             logger("flocktime.stream").warning(
                 "the records function has skipped all messages of %s so far, so %s", self._topic, _CONSUMED
             )
-        else:
-            remedy = "check the unit of the times" if first.error is None else remedy_for(first.record, first.error)
-            effect = f"and {_CONSUMED}" if self.may_commit else "so no position is committed"
-            logger("flocktime.stream").error(
-                f"no record of %s could be used so far, {effect}. The first is %s (%s): %s",
-                self._topic,
-                first.reason,
-                described_aside(first),
-                remedy,
-            )
+            return
+        remedy = "check the unit of the times" if example.error is None else remedy_for(example.record, example.error)
+        logger("flocktime.stream").error(
+            f"no record of %s could be used so far, {self._effect()}. The first is %s (%s): %s",
+            self._topic,
+            example.reason,
+            described_aside(example),
+            remedy,
+        )
+
+    def _effect(self) -> str:
+        if not self._has_omitted:
+            return "so no position is committed"
+        if self._has_unusable_match:
+            return "so no position is committed in the partitions where records have passed the filters"
+        return f"and {_CONSUMED}"
 
     def _omitted(self) -> int:
-        return sum(each.omitted for each in self._feeds())
+        return sum(run.feed.omitted for run in self._runs())

@@ -28,3 +28,11 @@ class MessageAside(Aside):
 
     def __repr__(self) -> str:
         return f"{super().__repr__().removesuffix(')')}, topic={self.topic!r}, partition={self.partition})"
+
+
+def located(aside: Aside, topic: str, partition: int) -> MessageAside:
+    """The same aside, with the topic and the partition of its message."""
+    found = MessageAside(*aside)
+    found.topic = topic
+    found.partition = partition
+    return found
