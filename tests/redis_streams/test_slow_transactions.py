@@ -10,7 +10,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream._table import pending, progress
 from flocktime.stream._table.databases import SQLite
-from flocktime.stream._table.statements import UPSERT
+from flocktime.stream._table.statements import UPSERT_IF_CHANGED
 from flocktime.stream.redis import _checkpoints, _collector, _following, _lease, results
 from flocktime.stream.redis._scripts import RENEW, SAVE
 from tests.redis_streams.collecting import CHECKPOINT, PAST, RUNNING_COUNT, fill
@@ -40,7 +40,7 @@ def follow(client, database, monkeypatch):
         def observed(statements):
             for statement in statements:
                 yield statement
-                if statement[0] == UPSERT:
+                if statement[0] == UPSERT_IF_CHANGED:
                     after_row(clock)
 
         monkeypatch.setattr(SQLite, "execute", lambda self, statements: execute(self, observed(statements)))
@@ -53,6 +53,12 @@ def follow(client, database, monkeypatch):
 def serial(client):
     """Each renewal of the lease increases it."""
     return int(client.hget(CHECKPOINT, "serial"))
+
+
+def outage():
+    error = sqlite3.OperationalError("database is locked")
+    error.sqlite_errorname = "SQLITE_BUSY"
+    return error
 
 
 def renewals():
@@ -82,12 +88,25 @@ def test_attempts_that_fail_at_once_do_not_renew_the_lease(client, follow):
         until(lambda: not renewals())
         if len(serials) < 5:
             serials.append(serial(client))
-            error = sqlite3.OperationalError("database is locked")
-            error.sqlite_errorname = "SQLITE_BUSY"
-            raise error
+            raise outage()
 
     follow(fail_five_times)
     assert serials == [serials[0]] * 5
+
+
+def test_only_two_slow_attempts_renew_the_lease(client, follow):
+    """Each of five attempts fails at its second row."""
+    serials = []
+
+    def fail_at_the_second_row(clock):
+        clock.now += 2
+        until(lambda: not renewals())
+        serials.append(serial(client))
+        if len(serials) <= 10 and len(serials) % 2 == 0:
+            raise outage()
+
+    follow(fail_at_the_second_row)
+    assert serials[-1] == serials[0] + 2
 
 
 def test_the_transaction_commits_after_redis_has_lost_its_entries(client, database, follow):

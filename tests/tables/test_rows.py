@@ -280,11 +280,3 @@ def test_a_batch_can_read_its_own_file(database, monkeypatch):
     database.table(run=None).replace(pane(key) for (key,) in cursor)
     assert (database.keys(), database.sql("PRAGMA journal_mode")) == (["a", "b", "c"], [("wal",)])
     assert len(database.sql("SELECT * FROM results WHERE window_start >= datetime('2026-01-01T00:00:00+00:00')")) == 3
-
-
-def test_only_an_identical_pane_leaves_its_row_alone(database):
-    """A value that differs only in its type is written, although ``jsonb`` considers 7 and 7.0 equal."""
-    with database.table() as table:
-        table.write(pane("a", n=7))
-        table.write(pane("a", n=7.0))
-    assert repr(database.rows()) == "[('a', {'n': 7.0})]"

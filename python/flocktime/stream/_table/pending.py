@@ -90,7 +90,7 @@ class Pending:
         for row, obsolete in self._rows():
             rows.append(row)
             places += obsolete
-        for statement, values in (sql.DELETE_WINDOW, places), (sql.DELETE_COVERED, rows), (sql.UPSERT, rows):
+        for statement, values in (sql.DELETE_WINDOW, places), (sql.DELETE_COVERED, rows), (sql.UPSERT_IF_CHANGED, rows):
             for chunk in _chunks(values):
                 yield statement, chunk
 
