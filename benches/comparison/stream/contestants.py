@@ -22,11 +22,13 @@ if TYPE_CHECKING:
     Event = dict[str, Any]
     Counts = dict[tuple[str, int], int]
 
-__all__ = ["CONTESTANTS", "DELAY_MS", "SECOND_MS", "milliseconds"]
+__all__ = ["CONTESTANTS", "DELAY_MS", "EPOCH", "SECOND_MS", "milliseconds"]
 
 SECOND_MS = 1000
 #: The longest time from an event to its arrival.
 DELAY_MS = 2000
+#: Bytewax takes a snapshot per epoch, by default every ten seconds. flocktime takes none, so no epoch may end during a run.
+EPOCH = timedelta(days=1)
 
 _EVENTS = fs.Stream(time="at", arrival="received", max_delay=DELAY_MS / 1000)
 _PER_SECOND = _EVENTS.window(fs.Tumbling(1), by="key").agg(n=fs.count())
@@ -74,7 +76,7 @@ def bytewax(events: Sequence[Event], batch: int) -> Counts:
     windows = count_window("count", source, clock, windower, lambda event: event["key"])
     panes: list[tuple[str, tuple[int, int]]] = []
     op.output("counts", windows.down, TestingSink(panes))
-    run_main(flow)
+    run_main(flow, epoch_interval=EPOCH)
     return {(key, second * SECOND_MS): n for key, (second, n) in panes}
 
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING
 
-from benches.comparison.stream.contestants import DELAY_MS
+from benches.comparison.stream.contestants import DELAY_MS, EPOCH
 
 import flocktime.stream as fs
 
@@ -38,7 +38,7 @@ def bytewax(events: Sequence[Event], batch: int) -> Percentiles:
     )
     panes: list[tuple[str, tuple[int, list[Event]]]] = []
     op.output("windows", collect_window("collect", keyed, clock, windower, ordered=False).down, TestingSink(panes))
-    run_main(flow)
+    run_main(flow, epoch_interval=EPOCH)
     return {(key, minute): _p95(sorted(event["ms"] for event in window)) for key, (minute, window) in panes}
 
 
