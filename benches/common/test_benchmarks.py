@@ -12,7 +12,7 @@ def test_the_list(capsys: pytest.CaptureFixture[str]) -> None:
     """Without arguments the command lists all benchmarks, and not the processes that they start."""
     assert benches.main([]) == 0
     listed = capsys.readouterr().out
-    assert {"ratios", "redis_speed", "flock", "host_page", "comparison.flock", "soak"} <= set(listed.split())
+    assert {"ratios", "redis_speed", "flock", "host_page", "comparison.flock"} <= set(listed.split())
     assert {"host_page.template", "flock.member", "buffer_forms"}.isdisjoint(listed.split())
 
 

@@ -7,7 +7,6 @@ from typing import TYPE_CHECKING
 
 from benches.python.peers import CLOCK, Found
 from tests.campaigns.common.timing import FLOCKTIME, PURE, TIME_NS
-from tests.cli.net_ratio import net_ratio
 
 if TYPE_CHECKING:
     from collections.abc import Iterable, Sequence
@@ -64,13 +63,11 @@ class Outcome:
         bar: the bar.
         opponent: the subject it was compared with; ``None`` if there was none.
         ratio: of the blocks.
-        net: the ratio without the empty loop; ``None`` if the opponent is not slower than that.
     """
 
     bar: Bar
     opponent: Subject | None = None
     ratio: Spread | None = None
-    net: float | None = None
 
     @property
     def met(self) -> bool | None:
@@ -118,4 +115,4 @@ def _outcome(measured: Measurement, bar: Bar, ours: Subject, opponent: Subject |
     if opponent is None:
         return Outcome(bar)
     above, below = (opponent, ours) if bar.faster else (ours, opponent)
-    return Outcome(bar, opponent, measured.ratio(above, below), net_ratio(measured, above, below))
+    return Outcome(bar, opponent, measured.ratio(above, below))

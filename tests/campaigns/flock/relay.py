@@ -1,4 +1,4 @@
-"""A relay that delays, loses, duplicates and reorders datagrams: ``python -m tests.campaigns.flock.relay CONFIG``.
+"""A relay that delays and loses datagrams: ``python -m tests.campaigns.flock.relay CONFIG``.
 
 Members identify each other by the sender address of datagrams, so each pair has two sockets. A datagram from ``a`` to the socket
 that represents ``b`` is sent to ``b`` from the socket that represents ``a``. Standard input takes commands, as in ``member``.
@@ -39,16 +39,12 @@ class Conditions:
 
     Attributes:
         delay_ms: mean one-way delay. jitter_ms: largest deviation from it, uniformly distributed.
-        asymmetry_ms: difference of the delays of both directions; from an earlier to a later member they are longer.
-        loss, duplication: fractions of the datagrams. reordering: the fraction that is delayed by another two delays.
+        loss: the fraction of the datagrams that is lost.
     """
 
     delay_ms: float = 0.0
     jitter_ms: float = 0.0
-    asymmetry_ms: float = 0.0
     loss: float = 0.0
-    duplication: float = 0.0
-    reordering: float = 0.0
 
 
 def relay(
@@ -77,12 +73,10 @@ class Relay:
         self._late_ns: list[int] = []
         self._due: list[tuple[int, int, socket.socket, str, bytes]] = []
         self._serial = count()
-        self._cut: set[str] = set()
         self._addresses = {name: _split(address) for name, address in addresses.items()}
         #: By the socket that receives a datagram: its sender, its target, and the socket that sends it on.
         self._routes: dict[socket.socket, tuple[str, str, socket.socket]] = {}
         self._ports: dict[str, dict[str, str]] = {name: {} for name in addresses}
-        self._places = {name: place for place, name in enumerate(addresses)}
         for a, b in combinations(addresses, 2):
             as_b, as_a = _open(), _open()
             self._routes[as_b] = (a, b, as_a)
@@ -113,21 +107,11 @@ class Relay:
             self._counts["unknown_senders"] += 1
             return
         self._counts["received"] += 1
-        if self._random.random() < self._conditions.loss or {source, target} & self._cut:
+        if self._random.random() < self._conditions.loss:
             self._counts["lost"] += 1
             return
-        copies = 2 if self._random.random() < self._conditions.duplication else 1
-        for _ in range(copies):
-            due = now_ns + self._delay_ns(source, target)
-            heapq.heappush(self._due, (due, next(self._serial), sends_on, target, data))
-
-    def _delay_ns(self, source: str, target: str) -> int:
-        conditions = self._conditions
-        delay = conditions.delay_ms + self._random.uniform(-conditions.jitter_ms, conditions.jitter_ms)
-        delay += conditions.asymmetry_ms / 2 * (1 if self._places[source] < self._places[target] else -1)
-        if self._random.random() < conditions.reordering:
-            delay += 2 * conditions.delay_ms
-        return round(max(0.0, delay) * 1e6)
+        delay_ms = self._conditions.delay_ms + self._random.uniform(-1, 1) * self._conditions.jitter_ms
+        heapq.heappush(self._due, (now_ns + round(delay_ms * 1e6), next(self._serial), sends_on, target, data))
 
     def _deliver(self) -> None:
         while self._due and self._due[0][0] <= time.monotonic_ns():
@@ -150,8 +134,6 @@ class Relay:
         match command.pop("do"):
             case "ports":
                 answer = self._ports
-            case "cut":
-                self._cut = set(command["names"])
             case "counts":
                 late = sorted(self._late_ns) or [0]
                 quantiles = {f"late_p{p}_us": late[len(late) * p // 100] / 1e3 for p in (50, 99)}

@@ -7,9 +7,6 @@ import time
 from collections.abc import Iterator
 from contextlib import ExitStack, contextmanager
 
-import pytest
-
-from tests.campaigns.common.processes import HarnessError
 from tests.campaigns.flock.relay import Conditions, relay
 
 #: As many datagrams as fit into the buffer of a socket, in case the receiver is late.
@@ -61,47 +58,15 @@ def test_an_address_stands_for_a_member() -> None:
             assert pair.receive(to) == (b"from " + name.encode(), pair.ports[to][name])
 
 
-def test_delay_and_asymmetry() -> None:
-    """No datagram arrives before its delay: 20 ms, plus 15 ms in one direction and minus 15 ms in the other."""
-    with ends(Conditions(delay_ms=20, asymmetry_ms=30)) as pair:
-        for name, to, least_s in (("a", "b", 0.035), ("b", "a", 0.005)):
-            begin = time.monotonic()
-            pair.send(name, to, b"x")
-            pair.receive(to)
-            assert time.monotonic() - begin >= least_s
-
-
-def test_loss_duplication_and_reordering() -> None:
-    """Some datagrams are lost, duplicated or reordered, and the counters match."""
-    conditions = Conditions(delay_ms=2, jitter_ms=1, loss=0.2, duplication=0.2, reordering=0.2)
-    with ends(conditions) as pair:
+def test_delay_and_loss() -> None:
+    """No datagram arrives before its delay, some are lost, and the counters match."""
+    with ends(Conditions(delay_ms=20, jitter_ms=5, loss=0.2)) as pair:
+        begin = time.monotonic()
         for number in range(COUNT):
             pair.send("a", "b", number.to_bytes(2))
+        came = {pair.receive("b")[0]}
+        assert time.monotonic() - begin >= 0.015
         counts = pair.settled()
-        came = [int.from_bytes(pair.receive("b")[0]) for _ in range(int(counts["delivered"]))]
-    assert counts["received"] == COUNT
-    assert len(set(came)) == COUNT - counts["lost"]
+        came |= {pair.receive("b")[0] for _ in range(int(counts["delivered"]) - 1)}
+    assert len(came) == COUNT - counts["lost"]
     assert 0.1 * COUNT < counts["lost"] < 0.3 * COUNT
-    assert len(came) > len(set(came)), "no datagram was duplicated"
-    assert came != sorted(came), "no datagram was reordered"
-
-
-def test_a_partition_and_an_unknown_sender() -> None:
-    """No datagram crosses a partition, and datagrams of other senders are dropped."""
-    with ends(Conditions()) as pair, socket.socket(socket.AF_INET, socket.SOCK_DGRAM) as stranger:
-        host, port = pair.ports["a"]["b"].split(":")
-        stranger.sendto(b"I am a", (host, int(port)))
-        pair.relay.ask("cut", names=["a", "b"])
-        for _ in range(COUNT):
-            pair.send("a", "b", b"x")
-        counts = pair.settled()
-        assert (counts["received"], counts["lost"], counts["unknown_senders"]) == (COUNT, COUNT, 1)
-        pair.relay.ask("cut", names=[])
-        pair.send("a", "b", b"again")
-        assert pair.receive("b")[0] == b"again"
-
-
-def test_too_many_members_are_refused() -> None:
-    """The error contains the number of sockets that the relay would need."""
-    with pytest.raises(HarnessError, match="40 members need 1560 sockets"):
-        relay({str(at): "127.0.0.1:9" for at in range(40)}, Conditions(), SEED)

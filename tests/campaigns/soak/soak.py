@@ -16,9 +16,8 @@ from tests.campaigns.soak.loads import Load, Tally, Worker, loads
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
 
-__all__ = ["LEAST_S", "judge_memory", "soak"]
+__all__ = ["judge_memory", "soak"]
 
-LEAST_S = 2.0
 #: The warm-up is not checked, because allocators and caches still grow.
 WARM_UP_PART, LONGEST_WARM_UP_S = 0.2, 60.0
 SAMPLE_S = 0.5

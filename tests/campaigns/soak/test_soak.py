@@ -1,4 +1,4 @@
-"""A short run of the soak test, and its check of memory."""
+"""The soak test, and its check of memory."""
 
 from __future__ import annotations
 
@@ -12,10 +12,10 @@ from tests.campaigns.soak.soak import PARTS, judge_memory, soak
 
 @pytest.mark.processes
 @pytest.mark.skipif(sys.platform != "linux", reason="resident memory is read from /proc")
-def test_a_short_soak_accounts_for_every_event() -> None:
-    """No worker fails, and no event is lost or out of order. Memory is not judged, because it still grows at first."""
-    table = soak(seconds=2.0, seed=1)
-    missed = [figure.what for figure in table.missed if not figure.what.startswith(("samples", "farthest"))]
+def test_a_soak_accounts_for_every_event(campaign: bool, seed: int) -> None:
+    """No worker fails, and no event is lost or out of order. Only a campaign judges memory, which grows at first."""
+    table = soak(seconds=600.0 if campaign else 2.0, seed=seed)
+    missed = [figure.what for figure in table.missed if campaign or not figure.what.startswith(("samples", "farthest"))]
     assert missed == [], table.remarks
     events = {figure.what: figure.value for figure in table.figures if figure.what.endswith(": taken")}
     assert all(value > 0 for what, value in events.items() if not what.startswith("short lives")), events
