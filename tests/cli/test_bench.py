@@ -47,6 +47,16 @@ def test_table(capsys: pytest.CaptureFixture[str]) -> None:
     assert "…" not in printed
 
 
+@pytest.mark.parametrize("is_debug_build", [False, True])
+def test_a_debug_build_is_named(is_debug_build, capsys, monkeypatch):
+    """The warning goes to standard error, so the JSON stays valid."""
+    monkeypatch.setattr("flocktime._backend.IS_DEBUG_BUILD", is_debug_build)
+    assert bench.run(command("--json", *SHORT)) == 0
+    printed = capsys.readouterr()
+    assert json.loads(printed.out)["results"]
+    assert ("without optimisation" in printed.err) == is_debug_build
+
+
 def test_missing_rich(monkeypatch: pytest.MonkeyPatch) -> None:
     """Without rich, the error says what to install before anything is measured."""
     monkeypatch.setitem(sys.modules, "rich", None)

@@ -15,7 +15,7 @@ install_tools() {
   local libraries=("${targets[@]/#/rust-std-}")
   from_conda rust --no-deps "rust=$rust_version" "rust-src=$rust_version" "${libraries[@]/%/=$rust_version}"
   uv venv --allow-existing --python python3.11 "$work/tools"
-  uv pip install --python "$work/tools" 'maturin>=1.9,<2' ziglang
+  uv pip install --python "$work/tools" 'maturin>=1.10,<2' ziglang
 }
 
 uv() { "$UV" --quiet --system-certs "$@"; }
