@@ -253,6 +253,31 @@ def test_an_unusable_match_pauses_only_its_partition(cluster, collector):
     assert collector.sql(progress) == [(True, True, 20), (False, False, 0)]
 
 
+def test_a_replay_without_matches_causes_no_warning(cluster, collector, caplog):
+    """The warning would advise a new group.id, although the filter is right."""
+    cluster.send(0, kind="order", order=1)
+    cluster.send(600, kind="health check")
+    for _ in range(2):
+        collector.run(orders())
+    assert (collector.counts(), caplog.text) == ([1], "")
+
+
+def test_a_slow_coordinator_gets_more_time(cluster, collector):
+    """It needs three seconds for each request for the committed offsets."""
+    committed = cluster.committed
+
+    def slowly(partitions, timeout):
+        cluster.now += min(timeout, 3)
+        if timeout < 3:
+            raise KafkaException(KafkaError(KafkaError._TIMED_OUT))
+        return committed(partitions, timeout)
+
+    send(cluster, range(10))
+    cluster.committed = slowly
+    collector.run(seconds=20)
+    assert collector.counts() == [10]
+
+
 def test_a_member_without_matches_commits(cluster, collector):
     """Neither a message that cannot be decoded nor a filter that raises an exception is a match."""
     cluster.logs[0].append(item(0, 0, ms=1, value=b"not JSON"))

@@ -77,7 +77,9 @@ class CommitGuard:
             skipped = sum(run.feed.skipped for run in self._runs())
             if self._omitted() + skipped >= SUSPICIOUS:
                 self.report_wrong_definition()
-        elif not self._asides:
+        elif not self._asides and any(
+            run.has_read_new for run in self._runs()
+        ):  # A replay can be too short for a match.
             self._warnings.all_omitted(self._omitted(), is_idle=is_idle, effect=_CONSUMED)
 
     def report_wrong_definition(self) -> None:

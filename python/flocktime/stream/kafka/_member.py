@@ -7,17 +7,18 @@ Each method here checks the result of its own call, so callers see only valid va
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from itertools import groupby
+from itertools import count, groupby
 from operator import methodcaller
 from typing import Any, Final, NamedTuple
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, TopicPartition
 
 from flocktime._common.log import logger
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
 
-#: How long one request for the committed offsets may take. A stop is noticed between two requests.
-_ATTEMPT_S: Final = 1.0
+#: The time limit of the first request for the committed offsets. It is short, because a stop is noticed only between two
+#: requests. It doubles after each failure, up to ``ATTEMPT_S``, because the coordinator may only be slow.
+_FIRST_ATTEMPT_S: Final = 1.0
 #: flocktime decides which offsets are committed, and where reading begins. These settings override the caller's settings.
 _OWN_SETTINGS: Final = {
     "enable.partition.eof": True,
@@ -111,14 +112,14 @@ class Member:
         self._is_closing = True
         self._consumer.close()
 
-    def poll(self, count: int, timeout_s: float) -> list[Fetched]:
-        """Fetch up to ``count`` messages.
+    def poll(self, most: int, timeout_s: float) -> list[Fetched]:
+        """Fetch up to ``most`` messages.
 
         Raises:
             MustRejoin: A broker did not know the topic, although the topic exists.
             KafkaException: The client has reported an error from which it does not recover.
         """
-        items = self._consumer.consume(count, timeout_s)
+        items = self._consumer.consume(most, timeout_s)
         if self._failure is not None:
             raise self._failure
         batches = [self._checked(number, list(group)) for number, group in groupby(items, methodcaller("partition"))]
@@ -135,9 +136,11 @@ class Member:
         This is the only request of the consumer that ``on_assign`` may make.
         """
         asked = [TopicPartition(self._topic.name, number) for number in numbers]
+        attempts = count()
 
         def ask() -> list[TopicPartition]:
-            answers = self._consumer.committed(asked, _ATTEMPT_S)
+            limit_s = min(_FIRST_ATTEMPT_S * 2 ** next(attempts), ATTEMPT_S)
+            answers = self._consumer.committed(asked, limit_s)
             for each in answers:
                 if each.error is not None:  # Its offset is negative too, so it would look like a new group.
                     raise KafkaException(each.error)

@@ -72,6 +72,11 @@ class PartitionRun:
         """The log clock in milliseconds, or ``None`` before the first message."""
         return None if self.feed.clock == NO_TIME else self.feed.clock
 
+    @property
+    def has_read_new(self) -> bool:
+        """Whether a message after the replay was read."""
+        return self.position > self._start.ready
+
     def has_changed(self, messages: list[Any]) -> bool:
         """Whether a replayed message is from a later leader than the commit. The brokers have then lost the original message."""
         replayed = takewhile(lambda message: message.offset() < self.ready, messages)
