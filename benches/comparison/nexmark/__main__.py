@@ -1,0 +1,89 @@
+"""The CPU time of stream windows relative to Bytewax, on seven Nexmark queries and the Yahoo benchmark.
+
+The engines run alternately on the same dictionaries, and the figure is the median ratio of their CPU times. Every result must
+equal DuckDB's.
+
+Takes 2 min. Needs benches/comparison/nexmark/requirements.txt.
+"""
+
+from __future__ import annotations
+
+import gc
+import logging
+import sys
+from pathlib import Path
+from statistics import median
+from time import process_time
+from typing import TYPE_CHECKING
+
+from benches.common import command
+from benches.comparison.nexmark import on_flocktime
+from benches.comparison.nexmark.workload import comparable, make_records
+from benches.comparison.pins import deviations
+from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import HarnessError
+
+if TYPE_CHECKING:
+    from collections.abc import Sequence
+
+    from benches.comparison.nexmark.workload import Record
+
+REQUIREMENTS = Path(__file__).with_name("requirements.txt")
+#: The highest acceptable CPU time of each query, relative to Bytewax.
+LIMITS = {"q5": 0.2, "q7": 0.75, "q11": 0.3, "q12": 0.16, "q15": 1.0, "q16": 1.05, "q17": 0.55, "yahoo": 0.75}
+
+
+def main(arguments: Sequence[str] | None = None) -> int:
+    """Measure the queries and print their table. Returns the exit code."""
+    return command.run(
+        "comparison.nexmark", __doc__, measure, arguments, queries=",".join(LIMITS), events=50_000, turns=7, seed=1
+    )
+
+
+def measure(queries: str, events: int, turns: int, seed: int) -> Table:
+    """Measure the queries, whose names are separated by commas."""
+    names = queries.split(",")
+    for name in names:
+        if name not in LIMITS:
+            raise ValueError(f"there is no query {name!r}: choose from {', '.join(LIMITS)}")
+    if wrong := deviations(REQUIREMENTS):
+        raise HarnessError("\n".join(wrong))
+    logging.getLogger("flocktime.stream").setLevel(logging.ERROR)  # q16 warns that it compares "22:13" as text.
+    table = Table("nexmark", "CPU time relative to Bytewax", {"events": events, "turns": turns, "seed": seed})
+    for name in names:
+        records = make_records(name, events, seed)
+        ours, theirs = cpu_times(name, records, turns)
+        ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
+        table.add(name, median(ratios), "x", most=LIMITS[name])
+        table.add("  flocktime, per record", median(ours) / len(records) * 1e6, "us")
+        table.add("  Bytewax, per record", median(theirs) / len(records) * 1e6, "us")
+        table.remarks.append(f"{name}: the ratios of the turns range from {min(ratios):.2f} to {max(ratios):.2f}")
+    return table
+
+
+def cpu_times(query: str, records: list[Record], turns: int) -> tuple[list[float], list[float]]:
+    """Return the seconds that flocktime and Bytewax need in each turn.
+
+    Raises:
+        RuntimeError: A result differs from DuckDB's.
+    """
+    from benches.comparison.nexmark import on_bytewax, on_duckdb  # --help must work without their packages.
+
+    expected = comparable(on_duckdb.run(query, records))
+    engines = [on_flocktime, on_bytewax]
+    seconds: dict[object, list[float]] = {engine: [] for engine in engines}
+    for _ in range(turns):
+        for engine in engines:
+            gc.collect()
+            start = process_time()
+            rows = engine.run(query, records)
+            seconds[engine].append(process_time() - start)
+            if comparable(rows) != expected:
+                raise RuntimeError(f"the result of {query} from {engine.__name__} differs from DuckDB's")
+            del rows  # Otherwise the next engine would pay for freeing them.
+        engines.reverse()
+    return seconds[on_flocktime], seconds[on_bytewax]
+
+
+if __name__ == "__main__":
+    sys.exit(main())
