@@ -1,5 +1,8 @@
 # Private names that have moved since the last release. "./check upgrade" renames them in that release's tests, whose fixtures
 # would otherwise fail and hide everything else. Remove these rules when you record a release.
+# Each database has its own module.
+s/_table\.databases import FROZEN_S/_table.postgresql import FROZEN_S/
+s/_table\.databases\.(READERS_S|WAIT_S)/_table.sqlite.\1/
 # The Kafka reader uses its consumer through Member.
 s/reader\._consumer\b/reader._member/
 s/store_offsets=self\.store_offsets/store=lambda _, at, text, __: self.store_offsets([SimpleNamespace(offset=at, metadata=text)])/

@@ -78,7 +78,7 @@ class World:
         return chance.random() < 0.03
 
     def take(self, waker, timeout):
-        """Replaces the sleep of a thread. An interrupt comes after the ring was taken, where it does the most harm."""
+        """Replaces the sleep of a thread. An interrupt comes after the wakeup was taken, where it does the most harm."""
         end = None if timeout is None else self.monotonic() + timeout
         while waker.empty():
             if self.sleep(None if end is None else end - self.monotonic()):

@@ -9,7 +9,7 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._table import pending, progress
-from flocktime.stream._table.databases import SQLite
+from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream._table.statements import UPSERT_IF_CHANGED
 from flocktime.stream.redis import _checkpoints, _collector, _following, _lease, results
 from flocktime.stream.redis._scripts import RENEW, SAVE

@@ -6,7 +6,7 @@ import psycopg
 import pytest
 
 import flocktime.stream as fs
-from flocktime.stream._table.databases import FROZEN_S, PostgreSQL
+from flocktime.stream._table.postgresql import FROZEN_S, PostgreSQL
 from tests.tables.storage import DISCONNECT_OTHERS, in_postgresql, pane, through_pgbouncer
 
 pytestmark = pytest.mark.processes

@@ -34,11 +34,11 @@ def sessions(times, lateness, unit="s", per_second=1):
 
 
 def test_different_keys_have_different_rows(database, rng):
-    """Any two keys that a query separates stay separate, and a repeat adds no row."""
+    """Any two keys that a query separates stay separate, even "a" and "A", and a repeat adds no row."""
     long = rng.randbytes(20_000).hex()
     keys = [7, "7", '"7"', 7.5, b"7", None, "None", "null", "", True, "true", (7, "a"), ("7", "a"), (None,), INJECTION]
     keys += ["a\0", "a", "a\\u0000", "\ud83c", "\\ud83c", "🎁", long + "a", long + "b", 10**30, 10**30 + 1, math.inf]
-    keys += [UUID(int=7), str(UUID(int=7)), START, START.isoformat(), START.replace(tzinfo=None)]
+    keys += [UUID(int=7), str(UUID(int=7)), START, START.isoformat(), START.replace(tzinfo=None), "A"]
     database.table().write([pane(key, n=n) for n, key in enumerate(keys)] * 2)
     shown = {value["n"]: key for key, value in database.rows()}
     assert len(database.rows()) == len(shown) == len(keys)
@@ -228,7 +228,7 @@ def test_one_large_value_does_not_slow_the_other_rows():
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_opening_outlasts_a_short_read(database, monkeypatch):
     """Without WAL, a cursor that the program opens afterwards would block each write."""
-    monkeypatch.setattr("flocktime.stream._table.databases.READERS_S", 10**6)
+    monkeypatch.setattr("flocktime.stream._table.sqlite.READERS_S", 10**6)
     database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
     with closing(sqlite3.connect(database.url, check_same_thread=False)) as dashboard:
         reader = threading.Timer(0.1, dashboard.execute("SELECT * FROM events").close)
@@ -243,7 +243,7 @@ def test_opening_outlasts_a_short_read(database, monkeypatch):
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_the_first_write_outlasts_a_long_read(database, monkeypatch):
     """If reads overlap, a switch to WAL that does not wait never succeeds, and each write waits instead."""
-    monkeypatch.setattr("flocktime.stream._table.databases.READERS_S", 0)
+    monkeypatch.setattr("flocktime.stream._table.sqlite.READERS_S", 0)
     database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
     with closing(sqlite3.connect(database.url, check_same_thread=False)) as dashboard:
         reader = threading.Timer(0.1, dashboard.execute("SELECT * FROM events").close)
@@ -257,8 +257,8 @@ def test_the_first_write_outlasts_a_long_read(database, monkeypatch):
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_only_the_first_blocked_write_waits_for_wal(database, monkeypatch):
     """Otherwise each write would wait twice for the same reader: for the switch, and for its commit."""
-    monkeypatch.setattr("flocktime.stream._table.databases.READERS_S", 0)
-    monkeypatch.setattr("flocktime.stream._table.databases.WAIT_S", 0.125)
+    monkeypatch.setattr("flocktime.stream._table.sqlite.READERS_S", 0)
+    monkeypatch.setattr("flocktime.stream._table.sqlite.WAIT_S", 0.125)
     database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
     with closing(database.connection.execute("SELECT * FROM events")):
         table = database.table()
@@ -274,7 +274,7 @@ def test_only_the_first_blocked_write_waits_for_wal(database, monkeypatch):
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 def test_a_batch_can_read_its_own_file(database, monkeypatch):
     """Waiting for the open cursor would never end. The file switches to WAL once the cursor is exhausted."""
-    monkeypatch.setattr("flocktime.stream._table.databases.WAIT_S", 10**6)
+    monkeypatch.setattr("flocktime.stream._table.sqlite.WAIT_S", 10**6)
     database.sql("CREATE TABLE events AS SELECT 'a' UNION SELECT 'b' UNION SELECT 'c'")
     cursor = database.connection.execute("SELECT * FROM events")
     database.table(run=None).replace(pane(key) for (key,) in cursor)

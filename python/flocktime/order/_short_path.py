@@ -1,7 +1,7 @@
 """The short path of ``in_order`` for event buffers at a live rate, where most events arrive alone and need not wait.
 
 While the merge holds no event, one consumer listens to the buffers, and ``Merge.pass_through`` releases what arrives. Anything
-else, such as a tick, an exception or another consumer, returns to the whole merge. Threads and tasks differ only in ``Rings``.
+else, such as a tick, an exception or another consumer, returns to the whole merge. Threads and tasks differ only in ``Wakeups``.
 """
 
 from __future__ import annotations
@@ -22,7 +22,7 @@ WORTHWHILE: Final = 2
 MOST_SKIPPED: Final = 63
 
 
-class Rings(Protocol):
+class Wakeups(Protocol):
     """A queue to which any thread can add the index of a buffer that has events or is closed, or ``None`` at the end."""
 
     def put(self, index: int | None, /) -> None: ...
@@ -43,14 +43,16 @@ class Listening:
         passes: How often events have passed through.
     """
 
-    def __init__(self, path: ShortPath, buffers: dict[int, EventBuffer], rings: Rings, until: float | None) -> None:
-        self.rings, self.until, self.passes = rings, until, 0
+    def __init__(self, path: ShortPath, buffers: dict[int, EventBuffer], wakeups: Wakeups, until: float | None) -> None:
+        self.wakeups = wakeups
+        self.until = until
+        self.passes = 0
         self._merge, self._gathered, self._unused = path.merge, path.gathered, path.unused
         self._thread, self._buffers = get_ident(), tuple(buffers.values())
         self._endings = tuple((index, False, None, ()) for index in buffers)
         self._many = min(MANY, *map(path.merge.room, buffers))
         self._watched: dict[int | None, tuple[EventBuffer, Callable[[], None]]] = {
-            index: (buffer, partial(rings.put, index)) for index, buffer in buffers.items()
+            index: (buffer, partial(wakeups.put, index)) for index, buffer in buffers.items()
         }
         for buffer, wake in self._watched.values():
             buffer._watch("items", 0, wake, True)
@@ -58,7 +60,7 @@ class Listening:
                 wake()
 
     def pass_through(self, index: int | None) -> bool:
-        """Answer a ring, and release all events that have arrived, which may be none. False: merge instead."""
+        """Handle a wakeup, and release all events that have arrived, if any. Return false if the whole merge must run."""
         if (watched := self._watched.get(index)) is None:
             return False
         (buffer, wake), events = watched, self._gathered
@@ -75,7 +77,7 @@ class Listening:
 
     def stop(self) -> None:
         watched, self._watched = self._watched, {}
-        self.rings.put(None)
+        self.wakeups.put(None)
         for buffer, wake in watched.values():
             buffer._unwatch("items", wake)
 
@@ -101,11 +103,11 @@ class ShortPath:
             return False
         return self.merge.is_quiet
 
-    def begin(self, buffers: dict[int, EventBuffer], rings: Rings, until: float | None) -> None:
-        self.listening = self.unused[get_ident()] = Listening(self, buffers, rings, until)
+    def begin(self, buffers: dict[int, EventBuffer], wakeups: Wakeups, until: float | None) -> None:
+        self.listening = self.unused[get_ident()] = Listening(self, buffers, wakeups, until)
 
     def take(self) -> Listening | None:
-        """Take the listening for one ring. An exception can lose that ring, so only ``pass_through`` puts it back."""
+        """Take the listening for one wakeup. An exception can lose that wakeup, so only ``pass_through`` puts it back."""
         listening = self.unused.pop(get_ident(), None)
         return listening if EventBuffer._generation() == self._generation else None
 

@@ -12,24 +12,30 @@ from flocktime.stream._table.cells import key_id
 from flocktime.stream.outcomes import Pane
 
 ROWS_PER_STATEMENT: Final = 500
-#: Quoting more characters of values could take so long that PostgreSQL ends the idle transaction.
+#: The limit for the characters of all values in one statement. Quoting much more text could take so long that PostgreSQL ends
+#: the transaction as idle.
 LENGTH_PER_STATEMENT: Final = 5_000_000
 #: The start and the end of a window.
 Bounds = tuple[object, object]
 
 
 def bounds_of(pane: Pane) -> Bounds:
-    """The bounds as a key. When daylight saving time ends, local times that are an hour apart can compare equal."""
+    """Return the bounds in UTC, for use as a dictionary key.
+
+    When daylight saving time ends, two local times that are an hour apart can compare equal.
+    """
     if isinstance(pane.start, datetime) and isinstance(pane.end, datetime):
         return pane.start.astimezone(UTC), pane.end.astimezone(UTC)
     return pane.start, pane.end
 
 
 class _Change(NamedTuple):
-    """The latest pane of a window, and the bounds of the rows that it or its dropped predecessors replace."""
+    """The pending write for one window."""
 
+    #: The latest pane of the window.
     pane: Pane
     revision: int
+    #: The bounds of the rows that this pane replaces, including the rows that its unwritten predecessors have replaced.
     replaced: set[Bounds]
     #: Whether the pane also replaces a row of its own window that has a greater revision.
     is_rewound: bool
@@ -39,13 +45,15 @@ class Pending:
     """The changes to one partition of a table, in the order of their panes.
 
     Args:
-        can_rewind: Whether a pane can replace a pane with a greater index, as in a loop after Redis has lost writes. On Kafka,
-            the two indexes are not comparable.
+        can_rewind: Whether a pane may replace a pane with a greater index. That happens in a loop with ``Table.write`` after
+            Redis has lost writes. It must be false for Kafka, where the indexes of the two panes are not comparable.
     """
 
     def __init__(self, partition: int, run: str, *, can_rewind: bool = False) -> None:
-        self._partition, self._run, self._can_rewind = partition, run, can_rewind
-        #: By key, epoch and bounds.
+        self._partition = partition
+        self._run = run
+        self._can_rewind = can_rewind
+        #: The dictionary key consists of the pane's ``key_id``, epoch and bounds.
         self._changes: dict[tuple[str, int, Bounds], _Change] = {}
 
     def __len__(self) -> int:
@@ -53,13 +61,19 @@ class Pending:
 
     def add(self, pane: Pane, revision: int | None = None) -> None:
         """Add a pane, by default with its own revision. A repeat of an older pane does not displace a newer pane."""
-        changes, key, own = self._changes, key_id(pane.key), bounds_of(pane)
-        replaced, dropped, is_rewound = set[Bounds](), [], False
+        changes = self._changes
+        key = key_id(pane.key)
+        own = bounds_of(pane)
+        replaced: set[Bounds] = set()
+        dropped = []
+        is_rewound = False
         for old in pane.replaces:
             bounds = bounds_of(old)
             earlier = changes.get((key, pane.epoch, bounds))
             is_unwritten_early = earlier is not None and old.kind == earlier.pane.kind == "early"
-            if not is_unwritten_early:  # If an earlier pass has written that row, it is deleted because it is covered.
+            # A pending early pane has no row to delete. If it was stored before a restart, ``DELETE_COVERED`` deletes its
+            # row.
+            if not is_unwritten_early:
                 replaced.add(bounds)
             if bounds == own:
                 is_rewound = self._can_rewind and old.index > pane.index
@@ -70,14 +84,17 @@ class Pending:
             revision = sql.revision_of(pane)
         if earlier := changes.get((key, pane.epoch, own)):
             if earlier.revision > revision and not is_rewound:
-                pane, revision = earlier.pane, earlier.revision
-            replaced, is_rewound = _united(replaced, earlier.replaced), is_rewound or earlier.is_rewound
+                pane = earlier.pane
+                revision = earlier.revision
+            replaced = _united(replaced, earlier.replaced)
+            is_rewound = is_rewound or earlier.is_rewound
         changes[key, pane.epoch, own] = _Change(pane, revision, replaced, is_rewound)
-        for bounds in dropped:  # This comes last, so that an interrupt loses no change.
+        # Drop the replaced changes only after the new change is recorded, so that a ``KeyboardInterrupt`` loses no change.
+        for bounds in dropped:
             changes.pop((key, pane.epoch, bounds), None)
 
     def one_by_one(self) -> Iterator[sql.Statement]:
-        """The statements for any panes, including repeats."""
+        """Yield separate statements for each pane, in order. This is safe even if some panes are repeats."""
         for row, obsolete in self._rows():
             for place in obsolete:
                 yield sql.DELETE_WINDOW, place
@@ -85,8 +102,12 @@ class Pending:
             yield sql.UPSERT, row
 
     def in_bulk(self) -> Iterator[sql.Statement]:
-        """The same statements, but each for many rows. That changes their order, so the panes must be from one pass."""
-        rows, places = [], []
+        """Yield statements that each handle many rows.
+
+        This groups the statements by kind, which is safe only if the source has not restarted between the pending panes.
+        """
+        rows = []
+        places = []
         for row, obsolete in self._rows():
             rows.append(row)
             places += obsolete
@@ -95,7 +116,7 @@ class Pending:
                 yield statement, chunk
 
     def _rows(self) -> Iterator[tuple[sql.Values, list[sql.Values]]]:
-        """Each row to write, and the rows to delete before it."""
+        """Yield each row to write, together with the rows to delete before that write."""
         bounds = cache(sql.bounds)  # All keys of a window have the same bounds.
         for (key, epoch, own), (pane, revision, replaced, is_rewound) in self._changes.items():
             place = {"key_id": key, "partition": self._partition, "epoch": epoch, "revision": revision}
@@ -107,20 +128,22 @@ class Pending:
 
 
 def _chunks(rows: list[sql.Values]) -> Iterator[list[sql.Values]]:
-    """Divide rows among statements. A chunk ends with the row that reaches either limit."""
-    chunk, length = [], 0
+    """Split the rows into chunks. A chunk ends when it reaches ``ROWS_PER_STATEMENT`` or ``LENGTH_PER_STATEMENT``."""
+    chunk = []
+    length = 0
     for row in rows:
         chunk.append(row)
         length += len(row.get("value", ""))
         if len(chunk) == ROWS_PER_STATEMENT or length >= LENGTH_PER_STATEMENT:
             yield chunk
-            chunk, length = [], 0
+            chunk = []
+            length = 0
     if chunk:
         yield chunk
 
 
 def _united(one: set[Bounds], other: set[Bounds]) -> set[Bounds]:
-    """Add the smaller set to the larger set. Copies would make the cost of a growing session quadratic."""
+    """Add the smaller set to the larger set, in place. Copying would take quadratic time for a session that keeps growing."""
     if len(one) < len(other):
         one, other = other, one
     one |= other

@@ -1,7 +1,8 @@
-"""``Renewal``: keeps the lease during a slow transaction, which a standby could only repeat.
+"""``Renewal``: renews the lease during a slow transaction. A standby that took over would only repeat the same slow work.
 
-The transaction must commit even if Redis hangs, or has lost the entries behind its rows. So each attempt runs in a short-lived
-thread, and its outcome is ignored. A collector that is stuck starts no attempt, and still loses its lease.
+The transaction must commit even if Redis hangs or has lost writes. So each renewal runs in a short-lived thread, and its
+result is ignored. Only a transaction that makes progress starts a renewal, so a collector that is stuck still loses its
+lease.
 """
 
 from __future__ import annotations
@@ -32,10 +33,12 @@ class Renewal:
         if self._thread is not None and self._thread.is_alive():
             return
         thread = threading.Thread(target=self._attempt, name="flocktime-lease", daemon=True)
-        with suppress(RuntimeError):  # The process has no thread to spare, or is exiting.
+        # Starting a thread fails if the process has reached its thread limit, or is exiting.
+        with suppress(RuntimeError):
             thread.start()
             self._thread = thread
 
     def _attempt(self) -> None:
         with suppress(Exception):  # The collector's next call meets the same fault, and handles it.
-            next(self._lease.renew_if_due(), None)  # The first step would be the pause before a retry.
+            # The generator yields only to pause before a retry, so one ``next`` makes exactly one attempt.
+            next(self._lease.renew_if_due(), None)

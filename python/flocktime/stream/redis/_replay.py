@@ -1,7 +1,8 @@
-"""After Redis has lost writes, the sink holds panes that the surviving checkpoint does not know.
+"""Lets replayed panes replace the panes that were delivered before Redis lost writes.
 
-The replay reads events in another order, so it may never emit those panes again. Their rows would stay beside a merged session,
-or hide a correction with a lower index.
+After such a loss, the collector resumes from an older checkpoint, which does not know the latest delivered panes. Resent
+events can arrive in another order, so the replay may never emit those panes again. Without this module, their rows would
+remain beside a merged session, or would block a correction that has a lower index.
 """
 
 from __future__ import annotations
@@ -14,10 +15,10 @@ from flocktime.stream.outcomes import Pane
 
 
 class Replay:
-    """Lets the panes of a replay replace the panes of the first pass. Only the process that delivered both can do that."""
+    """Adds the panes from before a loss to ``Pane.replaces``. It works only if the same process has delivered those panes."""
 
     def __init__(self) -> None:
-        #: By key, the panes that the sink holds instead of the engine's panes.
+        #: For each key, the panes that the sink has received, but that the restored engine does not know.
         self._held: dict[Any, list[Pane]] = {}
 
     def begin(self, abandoned: Panes, restored: Panes) -> None:
@@ -30,7 +31,10 @@ class Replay:
                 self._held.setdefault(pane.key, []).append(pane)
 
     def link(self, pane: Pane) -> Pane:
-        """Add the held panes within the pane's window to ``replaces``. The index stays, because checkpoints continue it."""
+        """Add the remembered panes that lie within this pane's window to its ``replaces``.
+
+        The pane keeps its index, even if that is lower, because later panes continue from the index in the checkpoint.
+        """
         if pane.key not in self._held:
             return pane
         held = self._held.pop(pane.key)

@@ -6,49 +6,54 @@ from typing import Protocol
 
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
-from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, Place
+from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._steps import Steps
 
 
 class Sink(Protocol):
-    """Receives the outcomes, and keeps the checkpoint that fits them."""
+    """Receives a collector's outcomes, and stores and loads its checkpoints."""
 
     #: The monotonic time before which the sink wants no periodic checkpoint.
     save_at: float
 
-    def resume(self, abandoned: Engine, /) -> Steps[tuple[Engine, Place]]:
+    def resume(self, abandoned: Engine, /) -> Steps[tuple[Engine, StreamPosition]]:
         """Load the checkpoint from which the collector continues, now that it holds the lease."""
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         """Receive an outcome, and return the pane that the collector must yield, if any."""
 
     def advance(self, entries: int, *, is_at_end: bool) -> None:
-        """Note the end of a step, which has read so many entries. ``is_at_end`` is false during a backlog."""
+        """Called after each read or delivery. ``entries`` is the number of entries read. ``is_at_end`` is false in a backlog."""
 
-    def save(self, engine: Engine, place: Place) -> Steps[None]:
+    def save(self, engine: Engine, reached: StreamPosition) -> Steps[None]:
         """Store a checkpoint."""
 
 
 class CallerSink:
-    """The caller's loop gets each pane, and only Redis has the checkpoint."""
+    """A ``Sink`` that yields each pane to the caller's loop, and stores the checkpoint only in Redis."""
 
     save_at = 0.0
 
     def __init__(self, checkpoints: Checkpoints) -> None:
-        self._checkpoints, self._replay = checkpoints, Replay()
+        self._checkpoints = checkpoints
+        self._replay = Replay()
 
-    def resume(self, abandoned: Engine) -> Steps[tuple[Engine, Place]]:
-        engine, place = yield from self._checkpoints.load()
+    def resume(self, abandoned: Engine) -> Steps[tuple[Engine, StreamPosition]]:
+        engine, reached = yield from self._checkpoints.load()
         self._replay.begin(abandoned.windows, engine.windows)
-        return engine, place
+        return engine, reached
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         return self._replay.link(outcome) if isinstance(outcome, Pane) else None
 
     def advance(self, entries: int, *, is_at_end: bool) -> None:
-        """The caller has already stored its panes."""
+        """Do nothing, because the caller's loop stores each pane itself."""
 
-    def save(self, engine: Engine, place: Place) -> Steps[None]:
-        """Remove the mark of ``follow``, which would still fit if this loop has only delivered waiting panes."""
-        yield from self._checkpoints.save(self._checkpoints.state_of(engine), place, followed=NOT_FOLLOWED)
+    def save(self, engine: Engine, reached: StreamPosition) -> Steps[None]:
+        """Save the checkpoint, and clear the mark of ``follow``.
+
+        If this loop has delivered panes without reading a new entry, the old mark would still equal the cursor, and so stay
+        valid.
+        """
+        yield from self._checkpoints.save(self._checkpoints.state_of(engine), reached, followed=NOT_FOLLOWED)

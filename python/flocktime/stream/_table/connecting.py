@@ -1,0 +1,34 @@
+"""Chooses the ``Database`` for the path or the URL that the user has passed to ``Table``."""
+
+from __future__ import annotations
+
+import os
+import re
+
+from flocktime._common.arguments import checked_str
+from flocktime.stream._table.database import Database, shown
+from flocktime.stream._table.postgresql import PostgreSQL
+from flocktime.stream._table.sqlite import SQLite
+
+
+def connect(database: str | os.PathLike[str], name: str) -> Database:
+    """Open a path or a URL, which may use SQLAlchemy's syntax.
+
+    ``name`` is checked strictly, because it is the only argument that is inserted into SQL.
+    """
+    if not isinstance(database, str | os.PathLike):
+        raise TypeError(f"database must be a path or a postgresql:// URL, not {type(database).__name__}")
+    if not re.fullmatch("[a-z_][a-z0-9_]{0,49}", checked_str("name", name)):
+        raise ValueError(
+            f"name must be 1 to 50 lowercase letters, digits and underscores, without a leading digit, got {shown(name)}"
+        )
+    database = os.fspath(database)
+    if url := re.fullmatch(r"postgres(?:ql)?(?:\+\w+)?://(.*)\n?", database):
+        return PostgreSQL(url[1], name)
+    if url := re.fullmatch(r"sqlite(?:\+\w+)?:///([^?]+)", database):
+        return SQLite(url[1], name)
+    # A URL scheme needs at least two letters here, so that a Windows path such as C:/results.db is accepted.
+    is_connection_string = re.search(r"\w\w:(/|.*@)|^\w+=", database)
+    if not database or is_connection_string:
+        raise ValueError(f"database must be a path such as ./results.db or a postgresql:// URL, got {shown(database)}")
+    return SQLite(database, name)

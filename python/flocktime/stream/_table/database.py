@@ -1,0 +1,92 @@
+"""``Database``: what a table needs from a database. ``sqlite.py`` and ``postgresql.py`` implement it.
+
+All other SQL is in ``statements.py`` and ``progress.py``, and is the same for every database.
+"""
+
+from __future__ import annotations
+
+import re
+import weakref
+from collections.abc import Callable, Iterable, Sequence
+from functools import lru_cache
+from typing import Any, Final, Protocol
+
+from flocktime._common.errors import short_repr
+from flocktime.stream._table.statements import Statement
+
+Rows = list[tuple[Any, ...]]
+
+#: How long a write waits for a lock or an unreachable server.
+WAIT_S: Final = 30
+
+
+class Database(Protocol):
+    """A connection to the database of one result table. It must compare text case-sensitively, or different keys share a row.
+
+    In SQL, ``{table}`` stands for the quoted name of the result table, and ``:key`` for the parameter ``key``.
+    """
+
+    #: The column type for dates, spelled as ``SELECT_COLUMNS`` returns it.
+    DATE_TYPE: str
+    #: The column type for JSON, spelled as ``SELECT_COLUMNS`` returns it.
+    JSON_TYPE: str
+    #: The text to append to the ``CREATE TABLE`` of the result table.
+    TABLE_OPTIONS: str
+    #: Returns the name and the type of each column of the table ``:name``, or no rows if that table does not exist.
+    SELECT_COLUMNS: str
+    #: Returns the names of the tables in the current schema. It may omit names that do not start with ``flocktime_``.
+    SELECT_TABLES: str
+    #: Returns one row: the schema of the result table, a number that changes when that table is created again, and whether the
+    #: table was created after the checkpoint of ``:name`` and ``:partition`` was written. That reveals a partial restore.
+    SELECT_ORIGIN: str
+    #: The statements that stop other transactions from creating ``flocktime_progress`` and ``flocktime_checkpoints``.
+    LOCK_SHARED_TABLES: Sequence[Statement]
+
+    def choose_time_type(self, *, has_numbers: bool) -> str:
+        """Return the column type for window bounds, which are numbers or dates. Later statements have bounds of that type."""
+
+    def begin(self, *locks: int) -> list[Statement]:
+        """Return the statements that begin a transaction and acquire the result table's locks with these numbers."""
+
+    def enter_schema(self) -> list[Statement]:
+        """Return the statements that make the result table's schema the current schema, until the transaction ends."""
+
+    def execute(self, statements: Iterable[Statement]) -> Rows:
+        """Execute the statements in order, and return the rows of the last ``SELECT``.
+
+        Iterate over ``statements`` lazily, because ``follow`` renews its lease between the statements of a slow transaction.
+        """
+
+    def perform(self, transaction: Callable[[], Rows]) -> Rows:
+        """Call ``transaction``, which begins and commits by itself, and roll back if it raises an exception.
+
+        After a lost connection, this method may reconnect and call ``transaction`` again.
+        """
+
+    def is_outage(self, error: Exception) -> bool:
+        """Whether the error is transient, so that a retry of the transaction can succeed."""
+
+    def close(self) -> None:
+        """Close the connection. A second call does nothing."""
+
+
+def shown(argument: str) -> str:
+    """Quote an argument for an error message, unless it looks like a connection string."""
+    return "text that may contain a password" if re.search("[@=]", argument) else short_repr(argument)
+
+
+def closer(owner: object, close: Callable[[], None]) -> Callable[[], None]:
+    """Return a function that calls ``close`` once. That call also happens when ``owner`` is garbage-collected.
+
+    So ``Table(...).replace(...)`` needs no ``with`` block.
+    """
+    finalizer = weakref.finalize(owner, close)
+    # Do not close at exit: another exit handler may still write, and a forked child must not close its parent's connection.
+    finalizer.atexit = False
+    return finalizer
+
+
+@lru_cache
+def with_table(sql: str, name: str) -> str:
+    """Replace ``{table}`` with the quoted name."""
+    return sql.format(table=f'"{name}"')

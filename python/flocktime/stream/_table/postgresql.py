@@ -1,0 +1,203 @@
+"""The ``Database`` for PostgreSQL, which uses psycopg."""
+
+from __future__ import annotations
+
+import json
+import re
+from collections.abc import Callable, Iterable, Iterator, Sequence
+from functools import lru_cache
+from typing import Any, Final
+
+from flocktime.stream._table.database import WAIT_S, Rows, closer, with_table
+from flocktime.stream._table.statements import Statement, Values
+
+#: A function that replaces the parameters of a statement with quoted values.
+Bind = Callable[[str, Values | list[str]], str]
+
+#: After this idle time within a transaction, the server ends the session. That frees the locks of a frozen collector.
+FROZEN_S: Final = 10
+#: Statements are joined into one request until it has at least this many characters.
+REQUEST_LENGTH: Final = 100_000
+_MALFORMED_URL: Final = (
+    "database must have the form postgresql://USER:PASSWORD@HOST:PORT/NAME, with only libpq's options after a '?'. "
+    "In the user and the password, write @ as %40, / as %2F and % as %25"
+)
+
+
+class PostgreSQL:
+    """A connection to one table of PostgreSQL. ``Database`` documents the members.
+
+    No setting, lock or prepared statement outlasts a transaction, so the connection works behind PgBouncer.
+    """
+
+    DATE_TYPE = "timestamp with time zone"
+    JSON_TYPE = "jsonb"
+    TABLE_OPTIONS = ""
+    SELECT_COLUMNS = """SELECT attname, format_type(atttypid, NULL) FROM pg_attribute
+        WHERE attrelid = (SELECT oid FROM pg_class WHERE relname = :name AND pg_table_is_visible(oid))"""
+    SELECT_TABLES = """SELECT relname FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+        WHERE nspname = current_schema() AND starts_with(relname, 'flocktime_')"""
+    #: ``age(xmin)`` shows which of two rows was written later. The catalogue's row for the column ``ctid`` dates from the
+    #: creation of the table, because ``ALTER TABLE`` never changes that row. A restore of the whole database creates all
+    #: tables before it inserts any checkpoint, so only a restore of the result table alone makes that table newer.
+    SELECT_ORIGIN = """SELECT quote_ident(current_schema()), attrelid,
+        age(xmin) < (SELECT age(xmin) FROM flocktime_checkpoints WHERE table_name = :name AND partition = :partition)
+        FROM pg_attribute WHERE attname = 'ctid' AND attrelid = to_regclass('{table}')"""
+    _ENTER_SCHEMA = """SELECT set_config('search_path', quote_ident(nspname) || ',' || current_setting('search_path'), true)
+        FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
+        WHERE relname = :name AND pg_table_is_visible(pg_class.oid)"""
+    _BEGIN = f"""BEGIN ISOLATION LEVEL READ COMMITTED;
+        SET LOCAL lock_timeout = '{WAIT_S}s'; SET LOCAL idle_in_transaction_session_timeout = '{FROZEN_S}s'"""
+    _LOCK = "SELECT pg_advisory_xact_lock(hashtext('flocktime ' || :name), :number)"
+    LOCK_SHARED_TABLES: Sequence[Statement] = ((_LOCK, {"name": "", "number": 0}),)
+    #: Runs a loop of ``_loop``. The server plans its statement once, perhaps while the table is still small, and would then
+    #: choose a sequential scan that gets slower with each added row. So sequential scans are disabled. That inflates the
+    #: estimated cost of any scan in a user's trigger, so the JIT is disabled too, or it would compile that scan for each row.
+    _DO = "SET LOCAL enable_seqscan = off; SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan; DO %s"
+    #: The rows for a loop are passed in a setting. If they were part of the ``DO`` block, ``pg_stat_statements`` would store
+    #: the full text of every block.
+    _SET_ROWS = "SELECT WHERE set_config('flocktime.rows', %s, true) IS NULL;"
+    _GET_ROWS = "jsonb_array_elements(current_setting('flocktime.rows')::jsonb)"
+
+    def __init__(self, address: str, name: str) -> None:
+        try:
+            import psycopg
+        except ImportError as error:
+            raise ImportError(
+                "a table in PostgreSQL needs the extra postgres: pip install 'psycopg[binary]'"
+            ) from error
+        # Reject an unescaped @ or / in the credentials here. libpq's own error would quote the URL or a part of the password.
+        if re.match(r"[^@/]*[@/][^?]*@", address):
+            raise ValueError(_MALFORMED_URL)
+        try:
+            given = psycopg.conninfo.conninfo_to_dict(f"postgresql://{address}")
+        except (psycopg.Error, UnicodeError) as error:
+            # Quote the unknown option only if no @ follows it. Otherwise it could be a part of the password.
+            option = re.search(r'query parameter: "(\w+)"', str(error))
+            if option and re.search(rf"[?&]{option[1]}=[^@]*$", address):
+                raise ValueError(f"remove the option {option[1]!r} from the URL: {_MALFORMED_URL}") from None
+            raise ValueError(_MALFORMED_URL) from None
+        limits = {"connect_timeout": WAIT_S, "keepalives_idle": WAIT_S, "tcp_user_timeout": 1000 * WAIT_S}
+        self._settings: dict[str, Any] = {**limits, **given, "client_encoding": "UTF8"}
+        self._name = name
+        self._driver = psycopg
+        self._time_type = self.DATE_TYPE
+        self._connect()
+
+    def _connect(self) -> None:
+        self._db = self._driver.connect(**self._settings, autocommit=True, prepare_threshold=None)
+        self._close = closer(self, self._db.close)
+
+    def close(self) -> None:
+        self._close()
+
+    def choose_time_type(self, *, has_numbers: bool) -> str:
+        self._time_type = "numeric" if has_numbers else self.DATE_TYPE
+        return self._time_type
+
+    def begin(self, *locks: int) -> list[Statement]:
+        return [(self._BEGIN, {}), *((self._LOCK, {"name": self._name, "number": each}) for each in locks)]
+
+    def enter_schema(self) -> list[Statement]:
+        return [(self._ENTER_SCHEMA, {"name": self._name})]
+
+    def is_outage(self, error: Exception) -> bool:
+        """Whether the server is unreachable, read-only or full, or the transaction conflicts with another session."""
+        errors = self._driver.errors
+        temporary = (
+            errors.ReadOnlySqlTransaction,
+            errors.DiskFull,
+            errors.LockNotAvailable,
+            errors.DeadlockDetected,
+            errors.SerializationFailure,
+            # A wait for a lock raises this error if the user's ``statement_timeout`` is shorter than our ``lock_timeout``.
+            errors.QueryCanceled,
+        )
+        if isinstance(error, temporary):
+            return True
+        return isinstance(error, errors.Error) and self._db.closed
+
+    def perform(self, transaction: Callable[[], Rows]) -> Rows:
+        """Call ``transaction``, and roll back if it fails. Try once more if the connection is lost."""
+        try:
+            return self._attempt(transaction)
+        except self._driver.Error:
+            if not self._db.closed:
+                raise
+        self.close()
+        self._connect()
+        return self._attempt(transaction)
+
+    def _attempt(self, transaction: Callable[[], Rows]) -> Rows:
+        try:
+            return transaction()
+        except self._driver.errors.ReadOnlySqlTransaction:
+            self.close()  # After a switchover, the next connection may lead to the new primary.
+            raise
+        except BaseException:
+            try:
+                self._db.rollback()
+            except self._driver.Error:
+                self.close()  # The server rolls back when the connection closes.
+            raise
+
+    def execute(self, statements: Iterable[Statement]) -> Rows:
+        """Execute statements in as few round trips as possible, and return the rows of the last ``SELECT``.
+
+        Parameters are bound on the client, so that each request is one protocol message. Server-side binding needs several
+        messages. If a collector froze between them, the server would not consider it idle, and would never free its locks.
+        """
+        cursor = self._driver.ClientCursor(self._db)
+        rows: Rows = []
+        for request in self._requests(statements, cursor.mogrify):
+            cursor.execute(request)
+            while True:
+                if cursor.description:
+                    rows = cursor.fetchall()
+                if not cursor.nextset():
+                    break
+        return rows
+
+    def _requests(self, statements: Iterable[Statement], bind: Bind) -> Iterator[str]:
+        request = ""
+        for template, values in statements:
+            sql = _with_hidden_bounds(template, self._time_type)
+            if isinstance(values, list):
+                request += self._loop(sql, values, bind) + ";"
+            else:
+                request += bind(_for_psycopg(sql, self._name), values) + ";"
+            if len(request) >= REQUEST_LENGTH:
+                yield request
+                request = ""
+        if request:
+            yield request
+
+    def _loop(self, sql: str, rows: list[Values], bind: Bind) -> str:
+        """Repeat a statement in a loop on the server, which plans it only once. ``:key`` becomes the variable ``_key``."""
+        names = sorted(set(re.findall(r":(\w+)", sql)))
+        columns = {"start": "window_start", "end": "window_end"}
+        declarations = " ".join(f'_{name} "{self._name}".{columns.get(name, name)}%TYPE;' for name in names)
+        variables = ", ".join(f"_{name}" for name in names)
+        cells = ", ".join(f"item ->> {place}" for place in range(len(names)))
+        setting = bind(self._SET_ROWS, [json.dumps([[row[name] for name in names] for row in rows])])
+        body = with_table(sql, self._name).replace(":", "_")
+        loop = f"FOR {variables} IN SELECT {cells} FROM {self._GET_ROWS} AS item LOOP {body}; END LOOP"
+        return setting + bind(self._DO, [f"#variable_conflict use_variable\nDECLARE {declarations} BEGIN {loop}; END"])
+
+
+@lru_cache
+def _with_hidden_bounds(sql: str, time_type: str) -> str:
+    """Wrap each window bound in a subquery, so that PostgreSQL's planner cannot see its value.
+
+    The planner's statistics do not include the latest window yet, so it would expect that window to have no rows. If the user
+    has an index on a bound, the planner would prefer it to the primary key, and read the rows of all keys for each pane.
+    """
+    if ":key_id" not in sql:
+        return sql
+    return re.sub(r"(?<=[<>=] ):(start|end)\b", rf"(SELECT CAST(:\1 AS {time_type}))", sql)
+
+
+@lru_cache
+def _for_psycopg(sql: str, name: str) -> str:
+    """psycopg spells the parameter ``:key`` as ``%(key)s``."""
+    return re.sub(r":(\w+)", r"%(\1)s", with_table(sql, name))

@@ -1,0 +1,87 @@
+"""The ``Database`` for SQLite."""
+
+from __future__ import annotations
+
+from collections.abc import Callable, Iterable, Sequence
+from typing import Final
+
+from flocktime.stream._table.database import WAIT_S, Rows, closer, shown, with_table
+from flocktime.stream._table.statements import Statement
+
+#: How long the constructor waits for other readers of the file. The limit is short, because the reader may be the caller's
+#: own open cursor, which cannot finish while the caller waits.
+READERS_S: Final = 2
+
+
+class SQLite:
+    """A connection to one table of an SQLite file. ``Database`` documents the members."""
+
+    DATE_TYPE = "text"
+    JSON_TYPE = "text"
+    TABLE_OPTIONS = " WITHOUT ROWID"
+    SELECT_COLUMNS = "SELECT name, lower(type) FROM pragma_table_info(:name)"
+    SELECT_TABLES = "SELECT name FROM sqlite_master"
+    # A restore replaces the whole file, so the result table is never newer than its checkpoint.
+    SELECT_ORIGIN = "SELECT 'main', 0, FALSE"
+    LOCK_SHARED_TABLES: Sequence[Statement] = ()
+
+    def __init__(self, path: str, name: str) -> None:
+        import sqlite3  # Imported late, because few programs need it.
+
+        self._name = name
+        try:
+            self._db = sqlite3.connect(path, timeout=WAIT_S, isolation_level=None, check_same_thread=False)
+        except sqlite3.OperationalError as error:
+            error.add_note(f"The path is {shown(path)}. Its directory must exist and be writable")
+            raise
+        self._close = closer(self, self._db.close)
+        self._has_switched = False
+        #: If readers prevent the switch to WAL mode now, the first transaction waits this long for them. Later transactions
+        #: try the switch without waiting.
+        self._postponed_s = WAIT_S - READERS_S
+        self._switch_to_wal(READERS_S)
+
+    def _switch_to_wal(self, wait_s: int) -> None:
+        """Enable write-ahead logging, so that readers cannot block the collector. The switch fails while anybody reads."""
+        self._db.execute(f"PRAGMA busy_timeout = {1000 * wait_s}")
+        try:
+            self._db.execute("PRAGMA journal_mode = WAL")
+            self._has_switched = True
+        except self._db.OperationalError as error:
+            if not self.is_outage(error):  # If the file is only busy, the next transaction tries again.
+                raise
+        finally:
+            self._db.execute(f"PRAGMA busy_timeout = {1000 * WAIT_S}")
+
+    def close(self) -> None:
+        self._close()
+
+    def choose_time_type(self, *, has_numbers: bool) -> str:
+        return "numeric" if has_numbers else self.DATE_TYPE
+
+    def begin(self, *_locks: int) -> list[Statement]:
+        return [("BEGIN IMMEDIATE", {})]  # This locks the whole file, so no other lock is needed.
+
+    def enter_schema(self) -> list[Statement]:
+        return []
+
+    def is_outage(self, error: Exception) -> bool:
+        return getattr(error, "sqlite_errorname", "").startswith("SQLITE_BUSY")
+
+    def perform(self, transaction: Callable[[], Rows]) -> Rows:
+        if not self._has_switched:
+            self._switch_to_wal(self._postponed_s)
+            self._postponed_s = 0
+        with self._db:
+            return transaction()
+
+    def execute(self, statements: Iterable[Statement]) -> Rows:
+        rows: Rows = []
+        for sql, values in statements:
+            if isinstance(values, list):
+                cursor = self._db.executemany(with_table(sql, self._name), values)
+            else:
+                cursor = self._db.execute(with_table(sql, self._name), values)
+            if cursor.description:
+                rows = cursor.fetchall()
+        return rows
