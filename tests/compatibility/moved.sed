@@ -3,6 +3,8 @@
 # Each database has its own module.
 s/_table\.databases import FROZEN_S/_table.postgresql import FROZEN_S/
 s/_table\.databases\.(READERS_S|WAIT_S)/_table.sqlite.\1/
+# Pending.in_bulk has its own upsert.
+s/statements import UPSERT$/statements import UPSERT_IF_CHANGED as UPSERT/
 # The Kafka reader uses its consumer through Member.
 s/reader\._consumer\b/reader._member/
 s/store_offsets=self\.store_offsets/store=lambda _, at, text, __: self.store_offsets([SimpleNamespace(offset=at, metadata=text)])/

@@ -20,7 +20,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime import Timestamp
 from flocktime.stream._table.pending import LENGTH_PER_STATEMENT, ROWS_PER_STATEMENT, Pending
-from flocktime.stream._table.statements import UPSERT
+from flocktime.stream._table.statements import UPSERT_IF_CHANGED
 from tests.tables.storage import START, pane
 
 INJECTION = "'); DROP TABLE results; -- %s %(key)s {table} :key $$ \\"
@@ -213,7 +213,7 @@ def test_large_values_make_short_statements():
     pending = Pending(0, "test")
     for key in range(3):
         pending.add(pane(key, text="x" * LENGTH_PER_STATEMENT))
-    assert [len(rows) for statement, rows in pending.in_bulk() if statement == UPSERT] == [1, 1, 1]
+    assert [len(rows) for statement, rows in pending.in_bulk() if statement == UPSERT_IF_CHANGED] == [1, 1, 1]
 
 
 def test_one_large_value_does_not_slow_the_other_rows():
@@ -222,7 +222,11 @@ def test_one_large_value_does_not_slow_the_other_rows():
     pending.add(pane("large", text="x" * LENGTH_PER_STATEMENT))
     for key in range(ROWS_PER_STATEMENT + 7):
         pending.add(pane(key))
-    assert [len(rows) for statement, rows in pending.in_bulk() if statement == UPSERT] == [1, ROWS_PER_STATEMENT, 7]
+    assert [len(rows) for statement, rows in pending.in_bulk() if statement == UPSERT_IF_CHANGED] == [
+        1,
+        ROWS_PER_STATEMENT,
+        7,
+    ]
 
 
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
