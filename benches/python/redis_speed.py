@@ -1,6 +1,9 @@
 """The Redis writer and collector, beside plain ``XADD`` and ``XRANGE``: CPU time, memory and checkpoints.
 
-Takes 2 min. Needs redis-server, and redis-py without hiredis.
+The CPU time of the Redis server is reported separately. The writer's thread works once per batch, so the writer is also measured
+at a low rate, where each batch contains a single event.
+
+Takes 3 min. Needs redis-server, and redis-py without hiredis.
 """
 
 from __future__ import annotations
@@ -10,10 +13,12 @@ import multiprocessing
 import sys
 import threading
 import time
-from collections.abc import Callable, Sequence
+from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
+from functools import partial
 from pathlib import Path
 from statistics import median
+from typing import NamedTuple
 from unittest.mock import patch
 from uuid import uuid4
 
@@ -31,21 +36,43 @@ from flocktime.stream.redis._sink import CallerSink
 EVENTS = fs.Stream(time="flocktime", max_delay=1)
 P95 = EVENTS.window(fs.Tumbling(10), by="path").agg(n=fs.count(), p95=fs.quantile("ms", 0.95))
 SESSIONS = 50_000
+#: Events per second, and the number of events that are sent at this rate.
+LOW_RATE = 20
+LOW_RATE_EVENTS = 200
+
+
+class Cost(NamedTuple):
+    """The CPU time per event, in all threads of this process and in the server."""
+
+    own_us: float
+    redis_us: float
 
 
 def event(number: int) -> dict[str, object]:
     return {"order": number % SESSIONS, "path": f"/items/{number % 20}", "ms": number % 997 / 7}
 
 
-def write_plainly(client: redis.Redis, events: int) -> None:
-    clock = Clock()
+def slowly(events: int) -> Iterator[int]:
+    """Like ``range``, at the low rate."""
     for number in range(events):
+        time.sleep(1 / LOW_RATE)
+        yield number
+
+
+def only_wait(_client: redis.Redis, events: int) -> None:
+    for _ in slowly(events):
+        pass
+
+
+def write_plainly(client: redis.Redis, events: int, numbers: Callable[[int], Iterable[int]] = range) -> None:
+    clock = Clock()
+    for number in numbers(events):
         client.xadd("written", {"flocktime": str(clock.now()), "json": json.dumps(event(number))})
 
 
-def write(client: redis.Redis, events: int) -> None:
+def write(client: redis.Redis, events: int, numbers: Callable[[int], Iterable[int]] = range) -> None:
     writer = Writer(client, "written", clock=Clock(), capacity=events)
-    for number in range(events):
+    for number in numbers(events):
         writer.push(event(number))
     writer.flush(60)
 
@@ -79,11 +106,40 @@ def read(client: redis.Redis, events: int) -> None:
             counted += next(panes).value["n"]
 
 
-def cpu_us(job: Callable[[redis.Redis, int], None], client: redis.Redis, events: int) -> float:
-    """The CPU time per event of all threads of this process."""
-    began = time.process_time()
+def redis_cpu_s(client: redis.Redis) -> float:
+    """The CPU time that the server has used since its start."""
+    used = client.info("cpu")
+    return used["used_cpu_user"] + used["used_cpu_sys"]
+
+
+def cost_of(job: Callable[[redis.Redis, int], None], client: redis.Redis, events: int) -> Cost:
+    redis_before_s = redis_cpu_s(client)
+    own_before_s = time.process_time()
     job(client, events)
-    return (time.process_time() - began) / events * 1e6
+    own_s = time.process_time() - own_before_s
+    redis_s = redis_cpu_s(client) - redis_before_s
+    return Cost(own_s / events * 1e6, redis_s / events * 1e6)
+
+
+def add_low_rate(table: Table, client: redis.Redis, events: int) -> None:
+    """Measure the writer at the low rate. The cost of the sleeps and of an idle server is subtracted."""
+    idle = cost_of(only_wait, client, events)
+    for name, job in ("XADD", write_plainly), ("Writer", write):
+        cost = cost_of(partial(job, numbers=slowly), client, events)
+        table.add(f"{name} at {LOW_RATE} events/s: CPU time per event", cost.own_us - idle.own_us, "us")
+        table.add("  in Redis", cost.redis_us - idle.redis_us, "us")
+
+
+def add_full_speed(table: Table, client: redis.Redis, events: int, turns: int) -> None:
+    """Measure each side and its baseline in turns."""
+    for name, plain, own, limit in ("Writer", write_plainly, write, 0.15), ("results", read_plainly, read, 1.1):
+        costs = [(cost_of(plain, client, events), cost_of(own, client, events)) for _ in range(turns)]
+        table.add(f"{name}: CPU time per event", median(ours.own_us for _, ours in costs), "us")
+        table.add("  in Redis", median(ours.redis_us for _, ours in costs), "us")
+        table.add(f"{name}: the plain loop", median(theirs.own_us for theirs, _ in costs), "us")
+        table.add("  in Redis", median(theirs.redis_us for theirs, _ in costs), "us")
+        relative = median(ours.own_us / theirs.own_us for theirs, ours in costs)
+        table.add(f"{name}: relative to the plain loop", relative, most=limit)
 
 
 def peak_kib(url: str, events: int) -> int:
@@ -124,20 +180,15 @@ def share_of_checkpoints(client: redis.Redis, events: int) -> float:
 
 
 def speed(*, events: int, turns: int) -> Table:
-    """Measure each side and its baseline in turns."""
+    """Measure the CPU time, the memory and the checkpoints."""
     if redis.utils.HIREDIS_AVAILABLE:
         raise HarnessError("the limits apply without hiredis: uninstall it")
     table = Table("redis", "the Redis writer and collector", {"events": events, "turns": turns})
     with Server("--save", "") as server:
         client = server.client
         fill(client, events)
-        for name, plain, own, limit in ("Writer", write_plainly, write, 0.15), ("results", read_plainly, read, 1.1):
-            times = [(cpu_us(plain, client, events), cpu_us(own, client, events)) for _ in range(turns)]
-            table.add(f"{name}: CPU time per event", median(ours for _, ours in times), "us")
-            table.add(f"{name}: the plain loop", median(theirs for theirs, _ in times), "us")
-            table.add(
-                f"{name}: relative to the plain loop", median(ours / theirs for theirs, ours in times), most=limit
-            )
+        add_low_rate(table, client, LOW_RATE_EVENTS)
+        add_full_speed(table, client, events, turns)
         short = peak_kib(server.url, events)
         fill(client, 10 * events)
         table.add("peak memory with ten times the backlog", peak_kib(server.url, 10 * events) / short, most=1.2)
