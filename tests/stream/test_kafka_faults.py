@@ -136,6 +136,18 @@ def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
     assert collector.counts() == [60, 60, 30]
 
 
+def test_an_offset_beyond_a_shorter_copy_does_not_hide_the_move(cluster, collector):
+    """The first error advises a reset to the earliest offset. The table is still refused after that reset."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, range(120, 200), offset=150)
+    with pytest.raises(RecordsDeleted, match="--to-earliest"):
+        collector.run()
+    cluster.commits = {0: (0, "")}
+    with pytest.raises(RecordsDeleted, match="another cluster"):
+        collector.run()
+
+
 def test_a_loop_warns_about_a_topic_with_lower_offsets(cluster, collector, caplog):
     """A loop stores no checkpoint in the database, so only the revisions of the rows reveal the move."""
     send(cluster, range(150))

@@ -90,9 +90,8 @@ class Changes:
             start = self._offset_at(number, needed_from_ms)
             low, _ = self._topic.ranges([number])[number]
             return first < start and low < start
-        # The current query needs earlier messages. That also happens to an unchanged query after a reset or a deletion, but then
-        # ``before_ms`` is an estimate that includes the allowed delay. So assume a change only if it is a message's real
-        # timestamp.
+        # The current query needs messages before ``first_needed``. So does an unchanged query after a reset or a deletion, when
+        # ``before_ms`` is an estimate that includes the allowed delay. Report a change only if a message has exactly that time.
         if self._timing.wait_ms <= 0:
             return False
         return self._offset_at(number, before_ms) < first == self._offset_at(number, before_ms + 1)

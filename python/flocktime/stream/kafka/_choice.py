@@ -2,7 +2,8 @@
 
 ``follow`` stores each offset in the database first, and then commits it to the group with a *mark*. A marked offset is
 therefore only a copy, and the database decides. An unmarked offset was set by an operator, or by a loop without ``follow``, and
-must be respected. ``docs/development/progress-format.md`` lists the same outcomes.
+must be respected. ``Resumer`` later logs its own warning if an operator has moved the offset.
+``docs/development/progress-format.md`` lists the same outcomes.
 """
 
 from __future__ import annotations
@@ -38,7 +39,7 @@ class Facts:
     in_group: int | None = None
     #: Whether that offset has the mark of ``follow``.
     is_marked: bool = False
-    #: The ``is_blank`` of that offset.
+    #: Whether the group began in an empty partition, and has read nothing.
     is_blank: bool = False
     #: The offset in the database, or ``None``.
     in_database: int | None = None

@@ -77,13 +77,12 @@ class CommitGuard:
             skipped = sum(run.feed.skipped for run in self._runs())
             if self._omitted() + skipped >= SUSPICIOUS:
                 self.report_wrong_definition()
-        elif not self._asides and any(
-            run.has_read_new for run in self._runs()
-        ):  # A replay can be too short for a match.
+        elif not self._asides and any(run.has_read_new for run in self._runs()):
+            # A replay alone is no evidence, because it can be too short to contain a match.
             self._warnings.all_omitted(self._omitted(), is_idle=is_idle, effect=_CONSUMED)
 
     def report_wrong_definition(self) -> None:
-        """Log once that no record was usable. With an exception, a few bad messages would end a correct job at each start."""
+        """Log once that no record was usable. Raising would let a few bad messages stop a correct job at every start."""
         if self._is_proven or self._has_reported or all(run.clock is None for run in self._runs()):
             return
         example = self._example

@@ -30,7 +30,7 @@ class Marks:
 
     Attributes:
         next_ms: The first message with at least this timestamp must be passed to ``add``.
-        needed_ms: The ``needed_ms`` of a ``CommitPoint`` after the latest message. Only sessions use it.
+        needed_ms: For sessions, the least timestamp that a restart after the latest message must replay. Otherwise it is 0.
     """
 
     def __init__(self, timing: Timing, offset: int) -> None:

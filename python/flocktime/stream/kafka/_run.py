@@ -105,7 +105,8 @@ class PartitionRun:
 
     def early_panes(self, now_ms: int) -> Iterator[Pane | Aside]:
         """Yield an early pane for each window that is due by ``now_ms``, once per silence. The replay must have ended."""
-        self.ready = -1  # From now on, even outcomes at the committed offset are new.
+        # The replay has ended. Disable its filter, which would drop the early panes at the committed offset.
+        self.ready = -1
         if self.clock is None:
             return
         for batch in self._idle.batches(now_ms, self.position):
@@ -131,9 +132,8 @@ class PartitionRun:
         """The metadata of ``offset_to_commit``."""
         clock = point.clock
         record_clock = point.record_clock
-        if (
-            committed := self._start.metadata
-        ):  # The replay may have missed the message that set the committed log clock.
+        if committed := self._start.metadata:
+            # The replay may have missed the message that set the committed log clock.
             clock = max(clock, committed.clock)
             record_clock = max(record_clock, committed.record_clock)
         if clock == NO_TIME:

@@ -23,7 +23,7 @@ from flocktime.stream.windows import Session
 NO_TIME: Final = -(2**62)
 #: Upper bounds, in seconds, for the length of a day, a week and a month in any time zone.
 CALENDAR_S: Final = {"day": 172_800, "week": 691_200, "month": 2_764_800}
-#: The search for the oldest session visits all sessions, so it runs only once in this fraction of ``lateness``.
+#: The pause between two searches for the oldest session, as a fraction of ``lateness``. Each search visits all sessions.
 SEARCH_PAUSE: Final = 0.1
 
 
@@ -100,9 +100,8 @@ def timing_checksum(query: Query) -> int:
     windowed = query.windowed
     stream = windowed.stream
     window = [getattr(windowed.window, name, None) for name in ("size", "every", "offset", "zone")]
-    if gap := getattr(
-        windowed.window, "gap", None
-    ):  # Only sessions add a gap, so that the checksums of other windows stay valid.
+    # Only sessions add a gap, so that the stored checksums of other windows stay valid.
+    if gap := getattr(windowed.window, "gap", None):
         window.append(gap)
     delays = [stream.max_delay, windowed.lateness, stream.max_lead]
     settings = [*window, *delays, type(windowed.late).__name__, *astuple(windowed.late)]
