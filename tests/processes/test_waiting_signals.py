@@ -42,8 +42,11 @@ from flocktime import EventBuffer
 class Slow:
     __neg__ = staticmethod(_thread.interrupt_main)  # Like an operator of NumPy, it returns without running a handler.
 
+class Compiled(EventBuffer):
+    _begin_wait = staticmethod(type(None))  # Like a method that Nuitka has compiled, it runs no handler.
+
 signal.signal(signal.SIGINT, signal.default_int_handler)
-buffer, slow = EventBuffer(1, overflow="block"), Slow()
+buffer, slow = {kind}(1, overflow="block"), Slow()
 buffer.push("fills it")
 try:
     buffer.push(-slow)
@@ -79,9 +82,10 @@ def test_a_signal_handler_does_not_delay_other_waiters(change):
     run_python("-c", HANDLER_WAITS.format(change=change))
 
 
-def test_a_pending_signal_ends_a_wait():
+@pytest.mark.parametrize("kind", ["EventBuffer", "Compiled"])
+def test_a_pending_signal_ends_a_wait(kind):
     """Ctrl-C arrives while the argument is computed, so it cannot interrupt the sleep itself."""
-    run_python("-c", SIGNAL_BEFORE_THE_CALL)
+    run_python("-c", SIGNAL_BEFORE_THE_CALL.format(kind=kind))
 
 
 def test_greenlets_that_share_a_merge_sleep():
