@@ -108,6 +108,13 @@ class ClockMethods(Single):
         A custom time source must provide its own bound.
         If no bound is known, the status is ``"unknown"``, and ``earliest`` and ``latest`` are ``None``.
 
+        ``ManualSource`` and ``SkewedSource`` have the method ``set_error_bound(seconds)``. Any other callable source
+        can provide a method ``error_ns()`` that returns the bound in nanoseconds as an ``int``, or ``None`` if the
+        bound is unknown.
+
+        If you replace chrony with phc2sys, reboot the host. Otherwise, when phc2sys exits, the kernel may report a
+        bound that flocktime mistakes for a bound from chrony.
+
         Returns:
             An interval that contained true time at some moment during the call.
 

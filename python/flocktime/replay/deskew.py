@@ -3,6 +3,28 @@
 A correction applies to a clock, never to a single span: all spans of a process move with its clock, and durations do not
 change. The rest of the file is preserved. Each moved span is marked with the amount by which it was moved, so that flocktime
 can restore the recorded times when it reads the file again.
+
+Each ``session.id`` is corrected as a separate clock if its service meets all of these conditions:
+
+- The service reports no machine, and no address other than a loopback address.
+- The service records no ``SERVER`` or consumer spans.
+- Its ``telemetry.sdk.language`` is not ``erlang``, ``go``, ``nodejs``, ``php``, ``python`` or ``ruby``.
+- The recording contains at least two sessions of the service.
+
+In these special cases, a correction can be wrong:
+
+- If a consumer's clock is ahead and the consumer forwards messages, the receiver of those messages seems to be behind,
+  and is moved. Pass the receiver as ``--reference`` to prevent this.
+- A span close to a clock step can get the wrong correction, if no fast call in its trace shows whether the span was
+  recorded before or after the step.
+- A constant delay can look like a wrong clock. If a worker starts every job 2 s after the request, in a ``SERVER``
+  span, its clock seems to be 2 s ahead. Streamed responses that all take the same time can have the same effect.
+
+Such a worker's spans are not moved if the worker reports the same ``host.name`` or ``k8s.node.name`` as its client. A
+job is also recognised if the client span has ``messaging.system``, or belongs to Temporal or Google Cloud Tasks.
+
+A machine is identified by ``k8s.node.name``, then by ``host.id``, then by host name or address, and then by an instance
+id. A service that reports none of these counts as one machine.
 """
 
 from __future__ import annotations
@@ -197,6 +219,10 @@ def find_correction(
     """Find the wrong clocks in traces and compute their corrections, using only the order of causes and effects.
 
     A correction is discarded if it would put more calls between any two processes out of order.
+
+    ``reference`` applies to every clock that a chain of calls connects to the reference. A queue does not connect
+    clocks in this way, because a message can wait for any time. Among the clocks behind a queue, the majority still
+    decides.
 
     Args:
         paths: A list of trace files or directories, which are analysed together. Do not pass a pipe, because

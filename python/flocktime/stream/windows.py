@@ -71,6 +71,9 @@ class Tumbling:
 class Sliding:
     """Overlapping windows of equal size. Other engines call them hopping windows.
 
+    The windows close one after another, so a record can be late for only some of its windows. It is then counted in the
+    others, and also passed to ``aside``.
+
     Args:
         size: The length in seconds or as a ``timedelta``. It must be a multiple of ``every``, and at most 10,000 times ``every``.
         every: The interval between the starts of consecutive windows, in seconds or as a ``timedelta``.
@@ -109,6 +112,9 @@ class Session:
     """Session windows: records of a key belong to the same window if their event times are less than ``gap`` apart.
 
     A session starts at its first record and ends ``gap`` after its last record.
+
+    A session that still accepts records accepts every record that belongs to it, however old the record is. A record
+    that extends a closed session can reopen it.
 
     Args:
         gap: The period of inactivity that ends a session, in seconds or as a ``timedelta``.

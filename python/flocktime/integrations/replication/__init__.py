@@ -24,6 +24,25 @@ On SQLite:
 - An open write transaction blocks ``changes`` if there are newly changed rows.
 - Inside a transaction, a deletion or an assignment can take the write lock even if it changes nothing.
 - Execute ``BEGIN`` before ``PRAGMA defer_foreign_keys``. Otherwise any query resets it, including the search for tombstones.
+
+If a received row depends on a row in a later batch, such as its parent, ``pull`` keeps the batches in memory until it
+can write them together. In the worst case, such as the first copy of a table with a ``parent_id``, all pending changes
+of the table are in memory.
+
+The warning of ``pull`` about deleted parents omits tables that a collision has stopped, and can miss rows that change
+at the end of the pull.
+
+If two rows swap their unique values on the sender, such as seats 1 and 2, the receiver must first free one seat. If the
+column has no spare value, the receiver deletes one row with an SQL ``DELETE``, and inserts it again. On PostgreSQL, the
+table's other writers wait for that transaction. ``pull`` stops copying the table if its rows cannot be deleted in this
+way, or if it has unmapped columns, whose values would be lost. To resume, move one row to a free seat on the sender,
+pull, and move the row back.
+
+In ``sync_local_columns``, you need not list a generated column, or a column that a new model no longer maps. But if you
+roll back to an earlier model, list any column that only the newer model mapped.
+
+``pull`` treats two rows as the same link if they share a unique group of two or more foreign keys, and differ only in
+their keys and automatic timestamps.
 """
 
 from flocktime.integrations.replication._batch import Batch, ReplicationError

@@ -24,6 +24,9 @@ ENOUGH: Final = 100
 class CallCost(NamedTuple):
     """Latency statistics for the calls from one service to another. Times are in microseconds.
 
+    The cost assumes that each call had to wait for all calls of its request that ended before it started. If that is
+    not true, the real cost may be higher.
+
     Attributes:
         caller: The name of the calling service.
         service: The name of the called service, from its ``SERVER`` span. Without that span, the name is taken from the
