@@ -21,7 +21,9 @@ WAIT_S: Final = 30
 
 
 class Database(Protocol):
-    """A connection to the database of one result table. It must compare text case-sensitively, or different keys share a row.
+    """A connection to the database that contains one result table.
+
+    The database must compare text case-sensitively. Otherwise keys that differ only in case would share a row.
 
     In SQL, ``{table}`` stands for the quoted name of the result table, and ``:key`` for the parameter ``key``.
     """
@@ -32,18 +34,24 @@ class Database(Protocol):
     JSON_TYPE: str
     #: The text to append to the ``CREATE TABLE`` of the result table.
     TABLE_OPTIONS: str
-    #: Returns the name and the type of each column of the table ``:name``, or no rows if that table does not exist.
+    #: A query that returns the name and the type of each column of the table ``:name``, or no rows if that table does not
+    #: exist.
     SELECT_COLUMNS: str
-    #: Returns the names of the tables in the current schema. It may omit names that do not start with ``flocktime_``.
+    #: A query that returns the names of the tables in the current schema. It may omit names that do not start with
+    #: ``flocktime_``.
     SELECT_TABLES: str
-    #: Returns one row: the schema of the result table, a number that changes when that table is created again, and whether the
-    #: table was created after the checkpoint of ``:name`` and ``:partition`` was written. That reveals a partial restore.
+    #: A query that detects whether the result table was restored from a backup without its checkpoint. It returns one row with
+    #: three values: the table's schema; an id that changes whenever the table is created again; and whether the table was
+    #: created after the checkpoint for ``:name`` and ``:partition`` was written.
     SELECT_ORIGIN: str
     #: The statements that stop other transactions from creating ``flocktime_progress`` and ``flocktime_checkpoints``.
     LOCK_SHARED_TABLES: Sequence[Statement]
 
     def choose_time_type(self, *, has_numbers: bool) -> str:
-        """Return the column type for window bounds, which are numbers or dates. Later statements have bounds of that type."""
+        """Return the column type for window bounds, which are numbers if ``has_numbers`` is true, and dates otherwise.
+
+        The connection may remember the choice, because the bounds in all later statements have the same type.
+        """
 
     def begin(self, *locks: int) -> list[Statement]:
         """Return the statements that begin a transaction and acquire the result table's locks with these numbers."""
@@ -54,7 +62,8 @@ class Database(Protocol):
     def execute(self, statements: Iterable[Statement]) -> Rows:
         """Execute the statements in order, and return the rows of the last ``SELECT``.
 
-        Iterate over ``statements`` lazily, because ``follow`` renews its lease between the statements of a slow transaction.
+        An implementation must consume ``statements`` lazily. ``follow`` passes a generator that renews the collector's lease
+        between the statements of a slow transaction.
         """
 
     def perform(self, transaction: Callable[[], Rows]) -> Rows:
@@ -71,14 +80,17 @@ class Database(Protocol):
 
 
 def shown(argument: str) -> str:
-    """Quote an argument for an error message, unless it looks like a connection string."""
+    """Quote an argument for an error message.
+
+    Text that looks like a connection string is hidden, as it may contain a password.
+    """
     return "text that may contain a password" if re.search("[@=]", argument) else short_repr(argument)
 
 
 def closer(owner: object, close: Callable[[], None]) -> Callable[[], None]:
     """Return a function that calls ``close`` once. That call also happens when ``owner`` is garbage-collected.
 
-    So ``Table(...).replace(...)`` needs no ``with`` block.
+    This closes the connection of a temporary table object, so ``Table(...).replace(...)`` needs no ``with`` block.
     """
     finalizer = weakref.finalize(owner, close)
     # Do not close at exit: another exit handler may still write, and a forked child must not close its parent's connection.

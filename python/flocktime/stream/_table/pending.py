@@ -1,4 +1,7 @@
-"""``Pending``: the panes for one transaction. A pane that a later pane replaces is neither encoded nor written."""
+"""``Pending``: collects the panes for the next transaction.
+
+If a later pane replaces a pending pane, the pending pane is dropped without being encoded or written.
+"""
 
 from __future__ import annotations
 
@@ -12,8 +15,8 @@ from flocktime.stream._table.cells import key_id
 from flocktime.stream.outcomes import Pane
 
 ROWS_PER_STATEMENT: Final = 500
-#: The limit for the characters of all values in one statement. Quoting much more text could take so long that PostgreSQL ends
-#: the transaction as idle.
+#: The limit for the total length of the values in one statement, in characters. psycopg quotes the values while the transaction
+#: is open. With much more text, that could take so long that PostgreSQL ends the transaction as idle.
 LENGTH_PER_STATEMENT: Final = 5_000_000
 #: The start and the end of a window.
 Bounds = tuple[object, object]
@@ -22,7 +25,8 @@ Bounds = tuple[object, object]
 def bounds_of(pane: Pane) -> Bounds:
     """Return the bounds in UTC, for use as a dictionary key.
 
-    When daylight saving time ends, two local times that are an hour apart can compare equal.
+    Local times would be ambiguous keys: when daylight saving time ends, two local times that are an hour apart can compare
+    equal.
     """
     if isinstance(pane.start, datetime) and isinstance(pane.end, datetime):
         return pane.start.astimezone(UTC), pane.end.astimezone(UTC)
@@ -35,9 +39,10 @@ class _Change(NamedTuple):
     #: The latest pane of the window.
     pane: Pane
     revision: int
-    #: The bounds of the rows that this pane replaces, including the rows that its unwritten predecessors have replaced.
+    #: The bounds of the rows that this pane replaces. If the pane has displaced other pending panes, this set also contains the
+    #: bounds of the rows that those panes would have replaced.
     replaced: set[Bounds]
-    #: Whether the pane also replaces a row of its own window that has a greater revision.
+    #: Whether the pane must overwrite its window's row even though that row has a greater revision. See ``can_rewind``.
     is_rewound: bool
 
 
@@ -45,22 +50,26 @@ class Pending:
     """The changes to one partition of a table, in the order of their panes.
 
     Args:
-        can_rewind: Whether a pane may replace a pane with a greater index. That happens in a loop with ``Table.write`` after
-            Redis has lost writes. It must be false for Kafka, where the indexes of the two panes are not comparable.
+        can_rewind: Whether a pane may replace a pane with a greater index. A program that calls ``Table.write`` needs this
+            after Redis has lost writes, because the collector then goes back to an older checkpoint with lower indexes. It must
+            be false for Kafka, where the index of a pane is not comparable with the indexes in its ``replaces``.
     """
 
     def __init__(self, partition: int, run: str, *, can_rewind: bool = False) -> None:
         self._partition = partition
         self._run = run
         self._can_rewind = can_rewind
-        #: The dictionary key consists of the pane's ``key_id``, epoch and bounds.
+        #: The pending write for each window. The dictionary's keys are tuples of the pane's ``key_id``, epoch and bounds.
         self._changes: dict[tuple[str, int, Bounds], _Change] = {}
 
     def __len__(self) -> int:
         return len(self._changes)
 
     def add(self, pane: Pane, revision: int | None = None) -> None:
-        """Add a pane, by default with its own revision. A repeat of an older pane does not displace a newer pane."""
+        """Add a pane. If ``revision`` is ``None``, the revision is derived from the pane's index.
+
+        If the source repeats an older pane, the newer pending pane of that window is kept.
+        """
         changes = self._changes
         key = key_id(pane.key)
         own = bounds_of(pane)
@@ -71,8 +80,8 @@ class Pending:
             bounds = bounds_of(old)
             earlier = changes.get((key, pane.epoch, bounds))
             is_unwritten_early = earlier is not None and old.kind == earlier.pane.kind == "early"
-            # A pending early pane has no row to delete. If it was stored before a restart, ``DELETE_COVERED`` deletes its
-            # row.
+            # If the replaced pane is an early pane that is still pending, it was not written, so there is no row to delete.
+            # Should the same pane have been written before a restart, ``DELETE_COVERED`` deletes that row.
             if not is_unwritten_early:
                 replaced.add(bounds)
             if bounds == own:
@@ -104,7 +113,8 @@ class Pending:
     def in_bulk(self) -> Iterator[sql.Statement]:
         """Yield statements that each handle many rows.
 
-        This groups the statements by kind, which is safe only if the source has not restarted between the pending panes.
+        All deletes run before all upserts, so the order of the panes is not preserved. That is safe only if the source has not
+        restarted, and repeated its output, while these panes were collected.
         """
         rows = []
         places = []
@@ -117,7 +127,7 @@ class Pending:
 
     def _rows(self) -> Iterator[tuple[sql.Values, list[sql.Values]]]:
         """Yield each row to write, together with the rows to delete before that write."""
-        bounds = cache(sql.bounds)  # All keys of a window have the same bounds.
+        bounds = cache(sql.bounds)  # Cache the formatted bounds, because the panes of many keys share the same window.
         for (key, epoch, own), (pane, revision, replaced, is_rewound) in self._changes.items():
             place = {"key_id": key, "partition": self._partition, "epoch": epoch, "revision": revision}
             row = place | bounds(*own) | sql.content(pane, self._run)
@@ -143,7 +153,10 @@ def _chunks(rows: list[sql.Values]) -> Iterator[list[sql.Values]]:
 
 
 def _united(one: set[Bounds], other: set[Bounds]) -> set[Bounds]:
-    """Add the smaller set to the larger set, in place. Copying would take quadratic time for a session that keeps growing."""
+    """Return the union of two sets, by adding the smaller set to the larger set in place.
+
+    Creating a new set each time would take quadratic time for a session that keeps growing.
+    """
     if len(one) < len(other):
         one, other = other, one
     one |= other

@@ -37,9 +37,10 @@ class PostgreSQL:
         WHERE attrelid = (SELECT oid FROM pg_class WHERE relname = :name AND pg_table_is_visible(oid))"""
     SELECT_TABLES = """SELECT relname FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
         WHERE nspname = current_schema() AND starts_with(relname, 'flocktime_')"""
-    #: ``age(xmin)`` shows which of two rows was written later. The catalogue's row for the column ``ctid`` dates from the
-    #: creation of the table, because ``ALTER TABLE`` never changes that row. A restore of the whole database creates all
-    #: tables before it inserts any checkpoint, so only a restore of the result table alone makes that table newer.
+    #: This query compares the table's creation with the checkpoint's last write, using ``age(xmin)``, which shows which of two
+    #: rows was written later. The row of ``pg_attribute`` for the system column ``ctid`` stands for the creation, because
+    #: ``ALTER TABLE`` never changes that row. A restore of the whole database creates all tables before it inserts any
+    #: checkpoint. So the result table is newer than its checkpoint only if that table was restored alone.
     SELECT_ORIGIN = """SELECT quote_ident(current_schema()), attrelid,
         age(xmin) < (SELECT age(xmin) FROM flocktime_checkpoints WHERE table_name = :name AND partition = :partition)
         FROM pg_attribute WHERE attname = 'ctid' AND attrelid = to_regclass('{table}')"""
@@ -50,12 +51,13 @@ class PostgreSQL:
         SET LOCAL lock_timeout = '{WAIT_S}s'; SET LOCAL idle_in_transaction_session_timeout = '{FROZEN_S}s'"""
     _LOCK = "SELECT pg_advisory_xact_lock(hashtext('flocktime ' || :name), :number)"
     LOCK_SHARED_TABLES: Sequence[Statement] = ((_LOCK, {"name": "", "number": 0}),)
-    #: Runs a loop of ``_loop``. The server plans its statement once, perhaps while the table is still small, and would then
-    #: choose a sequential scan that gets slower with each added row. So sequential scans are disabled. That inflates the
-    #: estimated cost of any scan in a user's trigger, so the JIT is disabled too, or it would compile that scan for each row.
+    #: Runs the PL/pgSQL block that ``_loop`` builds. The server plans the block's statement only once. If the table is still
+    #: small at that moment, the planner would choose a sequential scan, which gets slower with each added row. So sequential
+    #: scans are disabled. As a side effect, any sequential scan in a user's trigger gets a huge estimated cost, which would
+    #: make the JIT compile that scan for each row. So the JIT is disabled too.
     _DO = "SET LOCAL enable_seqscan = off; SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan; DO %s"
-    #: The rows for a loop are passed in a setting. If they were part of the ``DO`` block, ``pg_stat_statements`` would store
-    #: the full text of every block.
+    #: These two SQL fragments pass the rows to the block of ``_loop`` through a transaction-local setting. If the rows were a
+    #: part of the ``DO`` block, each block would have a different text, and ``pg_stat_statements`` would store all those texts.
     _SET_ROWS = "SELECT WHERE set_config('flocktime.rows', %s, true) IS NULL;"
     _GET_ROWS = "jsonb_array_elements(current_setting('flocktime.rows')::jsonb)"
 
@@ -72,7 +74,8 @@ class PostgreSQL:
         try:
             given = psycopg.conninfo.conninfo_to_dict(f"postgresql://{address}")
         except (psycopg.Error, UnicodeError) as error:
-            # Quote the unknown option only if no @ follows it. Otherwise it could be a part of the password.
+            # Show the name of an unknown URL option in the error only if no @ follows it. Otherwise the supposed option could
+            # be a part of the password.
             option = re.search(r'query parameter: "(\w+)"', str(error))
             if option and re.search(rf"[?&]{option[1]}=[^@]*$", address):
                 raise ValueError(f"remove the option {option[1]!r} from the URL: {_MALFORMED_URL}") from None
@@ -132,7 +135,9 @@ class PostgreSQL:
         try:
             return transaction()
         except self._driver.errors.ReadOnlySqlTransaction:
-            self.close()  # After a switchover, the next connection may lead to the new primary.
+            # The server is read-only, perhaps after a switchover. Disconnect, because a new connection may reach the new
+            # primary.
+            self.close()
             raise
         except BaseException:
             try:
@@ -173,7 +178,10 @@ class PostgreSQL:
             yield request
 
     def _loop(self, sql: str, rows: list[Values], bind: Bind) -> str:
-        """Repeat a statement in a loop on the server, which plans it only once. ``:key`` becomes the variable ``_key``."""
+        """Build a ``DO`` block that executes ``sql`` once for each row, so that the server plans the statement only once.
+
+        Each parameter, such as ``:key``, becomes a PL/pgSQL variable, such as ``_key``.
+        """
         names = sorted(set(re.findall(r":(\w+)", sql)))
         columns = {"start": "window_start", "end": "window_end"}
         declarations = " ".join(f'_{name} "{self._name}".{columns.get(name, name)}%TYPE;' for name in names)
@@ -189,8 +197,9 @@ class PostgreSQL:
 def _with_hidden_bounds(sql: str, time_type: str) -> str:
     """Wrap each window bound in a subquery, so that PostgreSQL's planner cannot see its value.
 
-    The planner's statistics do not include the latest window yet, so it would expect that window to have no rows. If the user
-    has an index on a bound, the planner would prefer it to the primary key, and read the rows of all keys for each pane.
+    The planner's statistics do not include the latest window yet, so the planner would expect that window to have no rows. If
+    the user has added an index on ``window_start`` or ``window_end``, the planner would then prefer that index to the primary
+    key. Each pane's statement would read the rows of all keys in its window.
     """
     if ":key_id" not in sql:
         return sql
@@ -199,5 +208,5 @@ def _with_hidden_bounds(sql: str, time_type: str) -> str:
 
 @lru_cache
 def _for_psycopg(sql: str, name: str) -> str:
-    """psycopg spells the parameter ``:key`` as ``%(key)s``."""
+    """Insert the table's name, and convert each parameter from the form ``:key`` to psycopg's form ``%(key)s``."""
     return re.sub(r":(\w+)", r"%(\1)s", with_table(sql, name))

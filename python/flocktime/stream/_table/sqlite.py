@@ -8,8 +8,8 @@ from typing import Final
 from flocktime.stream._table.database import WAIT_S, Rows, closer, shown, with_table
 from flocktime.stream._table.statements import Statement
 
-#: How long the constructor waits for other readers of the file. The limit is short, because the reader may be the caller's
-#: own open cursor, which cannot finish while the caller waits.
+#: How long the constructor waits for readers of the file to finish, so that it can switch to WAL mode. The limit is short,
+#: because the reader may be the caller's own open cursor, which cannot finish while the caller waits.
 READERS_S: Final = 2
 
 
@@ -36,8 +36,8 @@ class SQLite:
             raise
         self._close = closer(self, self._db.close)
         self._has_switched = False
-        #: If readers prevent the switch to WAL mode now, the first transaction waits this long for them. Later transactions
-        #: try the switch without waiting.
+        #: How long the next transaction waits for readers, if they have prevented the switch to WAL mode so far. Only the first
+        #: transaction waits. Later transactions try the switch without waiting.
         self._postponed_s = WAIT_S - READERS_S
         self._switch_to_wal(READERS_S)
 

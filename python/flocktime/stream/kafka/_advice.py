@@ -1,4 +1,7 @@
-"""Compares the settings of a topic with what a query needs. None of the advised commands deletes messages."""
+"""Compares the settings of a topic with what a query needs, and logs commands that correct them.
+
+None of those commands deletes messages.
+"""
 
 from __future__ import annotations
 

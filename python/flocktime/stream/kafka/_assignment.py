@@ -1,8 +1,8 @@
 """``AssignmentCheck``: notices partitions that no member of the consumer group reads.
 
-Kafka reports no error for such partitions, and assigns them only at the next rebalance, which may never come.
-There are two causes. A broker may not know the topic at the moment when the group's leader assigns it. Or partitions are added
-while a static member restarts, which then gets its former assignment back.
+Kafka reports no error for such partitions, and assigns them only at the next rebalance, which may never happen. A partition can
+be left out in two ways. First, a broker may not know the topic yet when the group's leader computes the assignment. Second, if
+partitions are added while a static member restarts, that member gets its former assignment back, without the new partitions.
 """
 
 from __future__ import annotations
@@ -14,7 +14,7 @@ from typing import Any, Final
 from flocktime._common.steady import monotonic
 from flocktime.stream.kafka._topic import Topic, assigned_partitions
 
-#: The usual time between two checks. A member that reads all partitions sends no request.
+#: The usual interval between two checks. A member that reads all partitions itself skips the check's request.
 INTERVAL_S: Final = 4.0
 
 
@@ -25,7 +25,8 @@ class AssignmentCheck:
         self._topic = topic
         self._group = group
         self._answer: Future[Any] | None = None
-        #: It doubles after each finding, so that a group which no rebalance can repair is not disturbed for ever.
+        #: The current interval between two checks. It doubles whenever unread partitions are found. Each finding forces a
+        #: rebalance, so a fixed interval would constantly disturb a group that no rebalance can repair.
         self._interval_s = INTERVAL_S
         self._next_check = monotonic() + INTERVAL_S
         #: The partitions that this member has ever seen assigned.
@@ -34,7 +35,10 @@ class AssignmentCheck:
         self._suspects: set[int] = set()
 
     def unread_partitions(self, own: Collection[int]) -> set[int]:
-        """Return the partitions that had no member in two answers in a row. ``own`` contains this member's partitions."""
+        """Return the partitions that were unassigned in two consecutive answers of the coordinator.
+
+        ``own`` contains this member's partitions.
+        """
         self._seen_assigned.update(own)
         if self._answer is None or not self._answer.done():
             if monotonic() >= self._next_check:
@@ -65,10 +69,11 @@ class AssignmentCheck:
         return self._suspected(assigned, own)
 
     def _suspected(self, assigned: set[int], own: Collection[int]) -> set[int]:
-        """The partitions outside ``assigned`` for which this member would force a rebalance.
+        """Return the partitions that are missing from ``assigned``, and that justify a forced rebalance.
 
-        A cooperative rebalance leaves a moving partition unassigned until its former owner polls, which can take minutes. A
-        member with partitions must not give them up for that, so it watches only partitions that it has never seen assigned.
+        A cooperative rebalance leaves a moving partition unassigned until its former owner polls, which can take minutes. That
+        state is normal, and forcing a rebalance would make this member give up its own partitions. So a member that has
+        partitions suspects only the partitions that it has never seen assigned.
         """
         ignored = assigned | self._seen_assigned if own else assigned
         return set(self._topic.numbers) - ignored

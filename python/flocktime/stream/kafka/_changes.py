@@ -22,7 +22,10 @@ class Changes:
         self._has_warned = False
 
     def unfinished_windows(self, number: int, committed: CommittedOffset) -> Unfinished | None:
-        """If the commit is from a query with other windows or delays, return the windows that it has left unfinished."""
+        """If the query's windows or delays have changed since the commit, return where the unfinished windows begin.
+
+        A window is *unfinished* if the earlier query still accepted records for it at the commit.
+        """
         metadata = committed.metadata
         if metadata is None or metadata.timing == self._timing.checksum:
             return None
@@ -66,7 +69,10 @@ class Changes:
         return committed._replace(offset=offset, metadata=metadata)
 
     def _clock_before(self, number: int, offset: int, limit_ms: int) -> int:
-        """Bisect Kafka's time index for the greatest timestamp before an offset. It is -1 if no message precedes the offset."""
+        """Return the greatest timestamp before ``offset``, or -1 if no message precedes that offset.
+
+        Kafka can only look up an offset by its timestamp, so this method does a binary search over the timestamps.
+        """
 
         def exceeds_all(ms: int) -> bool:
             return not 0 <= self._offset_at(number, ms) < offset
@@ -74,7 +80,7 @@ class Changes:
         return bisect_left(range(limit_ms + 1), True, key=exceeds_all) - 1
 
     def _offset_at(self, number: int, ms: int) -> int:
-        """The first offset with at least this timestamp, or -1."""
+        """Return the offset of the first message whose timestamp is at least ``ms``, or -1 if there is none."""
         return self._topic.offsets_at({number: ms})[number]
 
     # The remaining methods are for commits of version 0.2.0 and earlier, which have no checksum of the query.
@@ -90,16 +96,19 @@ class Changes:
             start = self._offset_at(number, needed_from_ms)
             low, _ = self._topic.ranges([number])[number]
             return first < start and low < start
-        # The current query needs messages before ``first_needed``. So does an unchanged query after a reset or a deletion, when
-        # ``before_ms`` is an estimate that includes the allowed delay. Report a change only if a message has exactly that time.
+        # The current query needs messages before ``first_needed``, which suggests a change. But an unchanged query can need
+        # such messages too: after an offset reset or a deletion, ``before_ms`` is only an estimate that includes the allowed
+        # delay. To exclude that case, report a change only if ``before_ms`` is the exact timestamp of a real message.
         if self._timing.wait_ms <= 0:
             return False
         return self._offset_at(number, before_ms) < first == self._offset_at(number, before_ms + 1)
 
     def _estimated(self, number: int, metadata: OffsetMetadata) -> Unfinished:
-        """Estimate the unfinished windows. They begin after ``before_ms``, whatever the earlier ``max_lead`` was.
+        """Estimate where the unfinished windows begin, for a commit that does not record their start.
 
-        Only ``open_from_ms``, which decides the index of the panes, assumes that ``max_lead`` is unchanged.
+        Those windows always begin after ``before_ms``, so the estimate of ``kept_from_ms`` is safe for any earlier
+        ``max_lead``. The estimate of ``open_from_ms`` assumes that ``max_lead`` is unchanged, but it affects only the indexes
+        of the panes.
         """
         kept_from_ms = metadata.before_ms + 1
         mark_ms = self._timing.first_of_next_window(metadata.before_ms)
@@ -108,7 +117,10 @@ class Changes:
         return Unfinished(kept_from_ms, open_from_ms=first_message_ms + self._timing.lead_ms)
 
     def _warn_of_unknown_query(self) -> None:
-        """A change can go unnoticed, because queries whose delays have the same sum commit the same metadata."""
+        """Warn once that the old commit cannot show whether the query has changed.
+
+        In those versions, two queries committed the same metadata if their delays had the same sum.
+        """
         if not self._has_warned:
             self._has_warned = True
             logger("flocktime.stream").warning(

@@ -1,7 +1,8 @@
 """Which offset ``Table.follow`` resumes a partition from: the offset in its database, or the offset of the consumer group.
 
-``follow`` stores each offset in the database first, and then commits it to the group with a *mark*. A marked offset is
-therefore only a copy, and the database decides. An unmarked offset was set by an operator, or by a loop without ``follow``, and
+``follow`` stores each offset in the database first, and then commits it to the group with a *mark*: the flag ``followed`` in
+the offset's metadata. A marked offset is therefore only a copy, and the database's offset takes precedence. An unmarked offset
+was set by an operator, or by a *loop*, which is a program that iterates over ``results`` without ``follow``. Such an offset
 must be respected. ``Resumer`` later logs its own warning if an operator has moved the offset.
 ``docs/development/progress-format.md`` lists the same outcomes.
 """
@@ -15,25 +16,28 @@ from enum import Enum, auto
 class Choice(Enum):
     """Where the partition resumes, and why."""
 
-    #: Neither store has an offset. Begin at the oldest message.
+    #: Neither the database nor the consumer group has an offset. Begin at the oldest message.
     FIRST_START = auto()
     #: The group began in an empty partition and has read nothing, and the database has no offset. Use the group's offset.
     EMPTY_PARTITION = auto()
     #: The usual restart. Use the database's offset.
     DATABASE = auto()
-    #: The database has lost writes, or is new. Use its offset, or 0, to compute the missing rows again, and log a warning.
+    #: The database has lost writes, or is new. Log a warning, and compute the missing rows again from the database's offset, or
+    #: from offset 0 if the database has no offset.
     DATABASE_BEHIND = auto()
     #: The group's offset is unmarked. Use it, and copy it to the database.
     SOURCE = auto()
-    #: The same, but ``follow`` has not read all earlier messages, so rows may be missing. Log a warning.
+    #: The group's offset is unmarked, and is ahead of what ``follow`` has read. Use it as for ``SOURCE``, but log a warning
+    #: that rows may be missing.
     SOURCE_AFTER_GAP = auto()
-    #: The rows are from another topic of this name, and would hide new results. Raise ``RecordsDeleted``.
+    #: The table's rows are from another topic that had the same name. Their greater revisions would keep new results from being
+    #: stored, so raise ``RecordsDeleted``.
     OTHER_TOPIC = auto()
 
 
 @dataclass(frozen=True, kw_only=True)
 class Facts:
-    """What the two stores contain for one partition."""
+    """What the consumer group and the database contain for one partition."""
 
     #: The consumer group's offset, or ``None``.
     in_group: int | None = None
@@ -50,7 +54,7 @@ class Facts:
 
 
 def choose(facts: Facts) -> Choice:
-    """Decide without any I/O."""
+    """Decide which offset the partition resumes from. This function does no I/O."""
     if facts.in_database is None and facts.in_group is None:
         return Choice.FIRST_START
     if facts.in_database is None and facts.is_blank:
@@ -65,12 +69,14 @@ def choose(facts: Facts) -> Choice:
 
 
 def _after_a_move(facts: Facts, in_group: int) -> Choice:
-    """An operator or a loop has set the group's offset."""
+    """Decide for a group's offset that is unmarked, because an operator or a loop without ``follow`` has set it."""
     in_database = facts.in_database or 0
-    # A row's revision is derived from an offset. So another topic can continue the rows only from an offset that is not lower.
+    # A result replaces a row only if its revision is not lower, and revisions are derived from offsets. So a different topic
+    # can write to the existing rows only if its offset is at least the offset in the database.
     if facts.is_other_topic and in_group < in_database and facts.has_rows:
         return Choice.OTHER_TOPIC
-    # Rows without an offset in the database are from a loop, which ``follow`` now replaces. Nothing is missing then.
+    # If the table has rows but the database has no offset, the user is switching from a loop with ``Table.write`` to
+    # ``follow``. That loop has stored the earlier results, so no rows are missing.
     is_from_loop = facts.in_database is None and facts.has_rows
     if in_database < in_group and not is_from_loop:
         return Choice.SOURCE_AFTER_GAP

@@ -12,15 +12,17 @@ from flocktime.stream.kafka._outcomes import located
 from flocktime.stream.kafka._run import PartitionRun
 from flocktime.stream.outcomes import Aside
 
-#: The query is reported as wrong once this many records were unusable, or were omitted while commits are paused.
+#: The threshold for reporting that the query seems wrong. It applies to the number of asides, and separately, while commits are
+#: paused, to the number of records that the filters or the function ``records`` have dropped.
 SUSPICIOUS: Final = 100
 _CONSUMED: Final = "only a new group.id reads these messages again"
 
 
 class CommitGuard:
-    """Watches the partitions of a member until a record has reached a window, which proves that the query fits the topic.
+    """Can hold back a member's commits until any record has reached a window, which proves that the query fits the topic.
 
-    ``runs`` returns the member's current partitions. A *match* is a record that has passed the filters.
+    ``runs`` returns the member's current partitions. A *match* is a record that has passed the query's filters. A match is
+    *unusable* if it then became an aside (a rejected record), for example because it lacks a column.
     """
 
     def __init__(self, topic: str, runs: Callable[[], Collection[PartitionRun]]) -> None:
@@ -32,20 +34,22 @@ class CommitGuard:
         self._has_omitted = False
         self._has_unusable_match = False
         self._has_reported = False
-        #: The aside that the report shows, which is the first unusable match if there is one.
+        #: The aside that the error log shows as an example. It is the first unusable match, or else the first aside of any
+        #: kind.
         self._example: Aside | None = None
         self._asides = 0
 
     def may_commit(self, run: PartitionRun) -> bool:
         """Whether this partition may commit the messages that it has read.
 
-        A partition may never contain a match, so omitted messages are usually committed. But if it has matches, and no match of
-        this member was usable, a column is probably misspelt. That includes the matches in the replay after a restart.
+        Messages that the filters have dropped are usually committed, because a correct filter may match nothing in a partition.
+        The exception is a partition that has matches, while none of this member's matches has been usable. A column name is
+        then probably misspelt, so that partition must not commit. Matches that are replayed after a restart count as well.
         """
         return self._is_proven or (self._has_omitted and run.feed.unusable_match is None)
 
     def note_progress(self, run: PartitionRun) -> bool:
-        """Take into account what a partition has read. Returns true if that may allow commits which were held back."""
+        """Update the guard with what a partition has read. Return true if commits that were held back may now be allowed."""
         if self._is_proven:
             return False
         feed = run.feed
@@ -53,7 +57,8 @@ class CommitGuard:
         if feed.unusable_match is not None and not self._has_unusable_match:
             self._has_unusable_match = True
             self._example = located(feed.unusable_match, self._topic, run.number)
-            self._has_reported = False  # An earlier report may have said that commits continue.
+            # Report again, because an earlier report may have said that offsets are still being committed.
+            self._has_reported = False
         if (feed.skipped or feed.omitted) and not self._has_omitted:
             self._has_omitted = True
             return True
@@ -69,24 +74,30 @@ class CommitGuard:
             self.report_wrong_definition()
 
     def check_filter(self, *, is_idle: bool) -> None:
-        """Log a message if the filter has kept no usable record in any partition of this member."""
+        """Log a message if, in all partitions of this member, no record has both passed the filters and been usable."""
         if self._is_proven:
             return
         if self._has_unusable_match:
-            # A busy partition is never idle, and its next match may take days. So do not wait for silence to report the pause.
+            # Commits are paused. Report that as soon as enough records were dropped. Waiting for an idle partition or for
+            # further matches would not work: a busy partition is never idle, and its next match may take days.
             skipped = sum(run.feed.skipped for run in self._runs())
             if self._omitted() + skipped >= SUSPICIOUS:
                 self.report_wrong_definition()
         elif not self._asides and any(run.has_read_new for run in self._runs()):
-            # A replay alone is no evidence, because it can be too short to contain a match.
+            # Warn only after new messages were read. The replay after a restart can be too short to contain a match, even if
+            # the filter is correct.
             self._warnings.all_omitted(self._omitted(), is_idle=is_idle, effect=_CONSUMED)
 
     def report_wrong_definition(self) -> None:
-        """Log once that no record was usable. Raising would let a few bad messages stop a correct job at every start."""
+        """Log once that no record was usable.
+
+        This is not an exception, because a few bad messages would then stop a correct job at every start.
+        """
         if self._is_proven or self._has_reported or all(run.clock is None for run in self._runs()):
             return
         example = self._example
-        if example is None and self._omitted():  # ``check_filter`` logs that case.
+        # If the filters have dropped all records, ``check_filter`` logs the warning.
+        if example is None and self._omitted():
             return
         self._has_reported = True
         if example is None:

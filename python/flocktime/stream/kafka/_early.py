@@ -16,7 +16,7 @@ _first: Final = attrgetter("first")
 
 @dataclass(slots=True)
 class _Span:
-    """The panes of one key in the windows from number ``first`` to ``last``. They differ only in their bounds."""
+    """The panes of one key in the consecutive windows numbered ``first`` to ``last``. They share a value and an index."""
 
     first: int
     last: int
@@ -27,8 +27,8 @@ class _Span:
 class EarlyPanes:
     """The early panes that nothing has replaced yet.
 
-    If a window of a day slides every minute, one record is in 1,440 windows. So consecutive panes with the same value are
-    stored once, as a span.
+    Consecutive panes with the same value are stored once, as a *span*. That saves memory with sliding windows: if a one-day
+    window slides every minute, a single record produces 1,440 equal panes.
 
     Attributes:
         spans: The spans of each key, in the order of their windows' numbers.
@@ -36,9 +36,10 @@ class EarlyPanes:
 
     def __init__(self) -> None:
         self.spans: dict[Any, list[_Span]] = {}
-        #: The number of each window, by its start. Windows are numbered in the order in which they get their first pane.
+        #: Maps each window's start to its sequence number. Windows are numbered in the order in which they get their first
+        #: pane.
         self._numbers: dict[Any, int] = {}
-        #: How many panes of each window are stored, by its start.
+        #: Maps each window's start to the number of its stored panes.
         self._sizes = Counter[Any]()
         self._unused = count()
 
@@ -79,7 +80,11 @@ class EarlyPanes:
 
 
 def _is_same(one: dict[str, Any], other: dict[str, Any]) -> bool:
-    """Whether two values are interchangeable. Only numbers are compared, because any other ``==`` may raise or be too lax."""
+    """Whether the values of two panes are interchangeable.
+
+    Each field must be the same object or an equal number. For other types, ``==`` may raise an exception, or may treat
+    different values as equal.
+    """
     for name, mine in one.items():
         theirs = other[name]
         if mine is not theirs and not (type(mine) is type(theirs) and type(mine) in (int, float) and mine == theirs):

@@ -1,4 +1,4 @@
-"""``MessageFeed``: decodes the messages of one partition, and adds their records to an engine. It keeps the log clock."""
+"""``MessageFeed``: decodes the messages of one partition, adds their records to an engine, and tracks the log clock."""
 
 from __future__ import annotations
 
@@ -28,9 +28,11 @@ Records = Callable[[Any], Iterable[Any] | None]
 
 #: The exceptions with which ``decode``, a column or a fold rejects a bad message. Any other exception ends the loop.
 BAD: Final = (ValueError, TypeError, LookupError, ArithmeticError, AttributeError, RecursionError, EOFError)
-#: The position of an aside whose message could not be decoded, until the message's offset replaces it.
+#: A placeholder for the ``position`` of an aside whose message could not be decoded. ``PartitionRun`` later replaces it with
+#: the message's offset.
 _NO_RECORD: Final = -1
-#: Stands in for a record, and makes the engine return. A message without a record can still cause an aside, or close windows.
+#: A sentinel that ``_records`` yields for a message without a record. It ends the engine's input, so that ``steps`` regains
+#: control. That is necessary because such a message can still cause an aside, or close windows.
 _PAUSE: Final = object()
 _is_record: Final = partial(is_not, _PAUSE)
 _parse: Final = json.JSONDecoder().decode
@@ -45,8 +47,10 @@ class MessageFeed:
         clock_message: The message that has set the log clock.
         record_clock: What the log clock would be without the messages that had no usable record.
         skipped: The number of messages for which the function ``records`` has returned no record.
-        unusable_match: The first aside whose record passed the filters, if no record had reached a window before it.
-        has_ignored_field: Whether a record had a field ``flocktime``, although the query orders records by their arrival.
+        unusable_match: The aside of the first record that passed the filters but could not be used. It stays ``None`` if
+            another record had already reached a window.
+        has_ignored_field: Whether a record contained the timestamp field ``flocktime``, which this query ignores because it
+            orders records by their arrival. The reader then logs a warning.
     """
 
     def __init__(self, query: Query, decode: Decode, records: Records | None, limits: Limits) -> None:
@@ -55,7 +59,7 @@ class MessageFeed:
         self._limits = limits
         self._moment = moment_converter(query.windowed.stream.unit)
         self._orders_by_arrival = orders_by_arrival(query)
-        #: The value of ``record_clock`` before ``clock_message``.
+        #: The value of ``record_clock`` before ``clock_message`` was read. It is restored if that message has no usable record.
         self._earlier_record_clock = NO_TIME
         self._has_more = False
         self.message: Any = None
@@ -78,19 +82,25 @@ class MessageFeed:
         return self.engine.report().counted > 0
 
     def steps(self, messages: list[Any], marks: Marks) -> Iterator[None]:
-        """Add the messages, and pause whenever the engine may have outcomes. During a pause, they all belong to ``message``."""
+        """Add the messages to the engine, and yield whenever the engine may have outcomes (panes or asides).
+
+        At each yield, all waiting outcomes were caused by the message in ``self.message``.
+        """
         records = self._records(messages, marks)
         self._has_more = True
         while self._has_more:
-            # The engine raises this error only for its first record, which also becomes an aside. After a restart, any record
-            # can be the first, so the error must not end the loop.
+            # The engine raises ``WrongTime`` only if its very first record has an invalid time, and it also emits that record
+            # as an aside. After a restart, any bad record can happen to be the first, so the error must not end the loop.
             with suppress(WrongTime):
                 for _ in self.engine.steps(takewhile(_is_record, records)):
                     yield from self._close_due_windows()
             yield from self._close_due_windows()
 
     def note_aside(self, aside: Aside, offset: int) -> None:
-        """Account for an aside of the message at this offset. Raise the aside's error, unless its type is in ``BAD``."""
+        """Update the feed's state for an aside of the message at ``offset``.
+
+        If the aside's error does not indicate a bad message (see ``BAD``), raise that error.
+        """
         is_of_record = aside.position is not None
         if is_of_record and aside.position == self.engine.first_unusable_match and not self.has_counted():
             self.unusable_match = aside._replace(position=offset)
@@ -98,14 +108,18 @@ class MessageFeed:
         if error is None:
             return
         raise_interrupt(error)
-        if isinstance(error, OSError) or not isinstance(error, BAD):  # Some OSErrors are a ValueError too.
+        # An ``OSError`` never indicates a bad message, even if its class also derives from ``ValueError``.
+        if isinstance(error, OSError) or not isinstance(error, BAD):
             error.add_note(f"at offset {offset}. If that message is bad, raise a ValueError")
             raise error
         if is_of_record:
             self._note_no_record()
 
     def _records(self, messages: list[Any], marks: Marks) -> Iterator[Any]:
-        """Yield the records of the messages. For a message without a record, yield ``_PAUSE`` if it may have outcomes."""
+        """Yield the records of the messages.
+
+        If a message has no record, but causes an aside or makes windows due, yield ``_PAUSE`` instead.
+        """
         decode = self._decode
         split = self._split
         limits = self._limits
@@ -140,7 +154,11 @@ class MessageFeed:
         self._has_more = False
 
     def _close_due_windows(self) -> Iterator[None]:
-        """A message advances the log clock even if its record is bad, but the engine knows only the arrivals of good records."""
+        """Close the windows that are due at the current log clock.
+
+        A message without a usable record advances the log clock too, but the engine does not notice that by itself, because it
+        sees only the arrival times of usable records.
+        """
         if self._are_windows_due():
             yield from self.engine.tick_steps(self._moment(self.clock))
         yield
@@ -153,7 +171,10 @@ class MessageFeed:
             self.record_clock = self._earlier_record_clock
 
     def _with_kafka_times(self, query: Query) -> Query:
-        """The query with the log clock as its arrival, and by default with the message's timestamp as its event time."""
+        """Return a copy of the query that uses the log clock as each record's arrival time.
+
+        If the query has no event time, the copy uses the message's timestamp.
+        """
         stream = query.windowed.stream
         arrival = self._clock_in_ms if stream.unit == "ms" else self._clock_as_moment
         stream = replace(stream, time=stream.time or self._message_time, arrival=arrival)
@@ -172,7 +193,7 @@ class MessageFeed:
 
 
 def _parsed(value: bytes) -> Any:
-    """The same result as ``json.loads``. That function takes 1.4 times as long, because it first detects the encoding."""
+    """Return the same result as ``json.loads``, which takes 1.4 times as long because it first detects the encoding."""
     try:
         return _parse(value.decode())
     except (ValueError, AttributeError):
@@ -180,7 +201,10 @@ def _parsed(value: bytes) -> Any:
 
 
 def _listed(records: Iterable[Any] | None) -> list[Any]:
-    """Collect all records of a message first, so that none of them is counted if the function fails halfway."""
+    """Convert the result of the user's ``records`` function to a list.
+
+    If that function is a generator and fails halfway, none of the message's records has then reached a window.
+    """
     if isinstance(records, (Mapping, str, bytes)):
         raise TypeError(f"records must return a list of records, such as [record], not {type(records).__name__}")
     return [] if records is None else list(records)

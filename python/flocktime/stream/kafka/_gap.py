@@ -1,4 +1,7 @@
-"""``Gap``: the unread messages before a partition's first offset. A window that may need them gets an aside instead of a pane."""
+"""``Gap``: the deleted or skipped messages before the offset at which a member begins to read a partition.
+
+If a window may need those messages, its pane is replaced by an aside, which reports that the window was omitted.
+"""
 
 from __future__ import annotations
 
@@ -12,7 +15,7 @@ class Gap:
     """Decides which windows are omitted, because their incomplete panes would overwrite complete results.
 
     Args:
-        is_skipped: Whether Kafka still has messages before the first offset. Otherwise it has deleted them.
+        is_skipped: True if the missing messages were skipped but still exist. False if Kafka has deleted them.
 
     Attributes:
         last_start: The windows that start at this moment or earlier may lack messages. It is ``None`` if no gap is known.
@@ -20,7 +23,7 @@ class Gap:
 
     def __init__(self, *, is_skipped: bool) -> None:
         self._is_skipped = is_skipped
-        #: The open windows that already have their aside, as key, start and end.
+        #: The key, start and end of each open window whose omission was already reported in an aside.
         self._reported: set[object] = set()
         self.last_start: Any = None
 
@@ -29,10 +32,10 @@ class Gap:
         return self.last_start is not None and pane.start <= self.last_start
 
     def asides_for(self, pane: Pane) -> list[Aside]:
-        """The aside that replaces such a pane, unless its window has had one.
+        """Return the aside to emit instead of a pane that may lack messages, or nothing if its window was already reported.
 
-        An early pane gets an aside too, because the window of an idle partition may never close. A late pane always gets an
-        aside, because it stands for further records.
+        The first early pane already causes an aside, because the window of an idle partition may never close. Every late pane
+        causes another aside, because it means that further records have arrived and are omitted too.
         """
         window = pane.key, pane.start, pane.end
         if window in self._reported and pane.kind != "late":

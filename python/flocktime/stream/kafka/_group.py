@@ -30,19 +30,22 @@ class Group:
     def check_losses(self, own_offsets: dict[int, int]) -> None:
         """Raise ``RecordsDeleted`` if the next offset of any partition is not in its log.
 
-        The error includes the partitions of other members, so that one reset is enough. ``own_offsets`` are the next offsets of
-        this member, which can be ahead of its commits.
+        The error also lists the affected partitions of other members, so that a single offset reset repairs the whole group.
+        ``own_offsets`` maps this member's partitions to the next offsets that it will read, which can be ahead of its commits.
         """
         self.topic.describe()
         offsets = {number: each.offset for number, each in self.committed(self.topic.numbers).items()}
         for number, offset in own_offsets.items():
-            # While this member was frozen, another member may have read further.
+            # Use the greater offset. If this process was suspended, another member may have taken over and committed further.
             offsets[number] = max(offset, offsets.get(number, 0))
         if losses := losses_at(offsets, self.topic.ranges(offsets)):
             raise self.deleted(losses)
 
     def deleted(self, losses: dict[int, str]) -> RecordsDeleted:
-        """The error for these descriptions of losses, by partition. It contains the command that lets the group continue."""
+        """Build a ``RecordsDeleted`` error that includes the command to reset the group's offsets.
+
+        ``losses`` maps each affected partition number to a description of its loss.
+        """
         topic = self.topic
         numbers = sorted(losses)
         what = "; ".join(f"{topic.name}[{number}] {losses[number]}" for number in numbers)

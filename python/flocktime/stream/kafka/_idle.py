@@ -1,7 +1,8 @@
 """Early panes for an idle partition.
 
-Only a message advances a partition's log clock, so the last windows of an idle partition never close. Their results are emitted
-as early panes once the reader's own clock has passed them. That does not change any final result.
+Only a message advances a partition's log clock, so the last windows of an idle partition never close. Once those windows are
+due by the reader's wall clock, their results so far are emitted as *early* (provisional) panes. That does not change any final
+result. A *silence* is a period in which the partition receives no messages.
 """
 
 from __future__ import annotations
@@ -25,13 +26,13 @@ class Idle(Protocol):
         """Yield the early panes of the windows that have become due since the previous call. ``position`` is the next offset."""
 
     def remember(self, emitted: list[Pane | Aside], /) -> None:
-        """Note which of those panes were emitted."""
+        """Record which of the panes from ``batches`` were actually emitted."""
 
     def replaced_by(self, pane: Pane, /) -> tuple[Pane, ...]:
-        """The ``replaces`` of a pane that is about to be emitted, including any early pane of its window."""
+        """Return the value for ``pane.replaces``, including any early pane that was emitted for the same window."""
 
     def wake(self) -> None:
-        """Note that messages have arrived, so that the next silence emits the windows that they have changed."""
+        """Record that messages have arrived. When the partition is next idle, the changed windows get new early panes."""
 
 
 class IdleWindows:
@@ -39,7 +40,7 @@ class IdleWindows:
 
     def __init__(self, feed: MessageFeed) -> None:
         self._feed = feed
-        #: The time, in ticks, up to which the current silence has emitted early panes.
+        #: The time, in the engine's ticks, up to which early panes were emitted since the partition last became idle.
         self._early_until = BEFORE_ALL
         self._emitted = EarlyPanes()
 

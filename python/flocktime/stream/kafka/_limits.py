@@ -1,7 +1,8 @@
-"""The argument ``max_timestamps``: which messages have a timestamp from the future.
+"""The argument ``max_timestamps``, which identifies the messages whose timestamps are wrongly in the future.
 
-In the log, such a message looks like the first message after a long silence. Comparing it with the reader's own clock would give
-different results in each replay. So the user names the wrong timestamps, for offsets that already exist.
+Such a message cannot be detected automatically. In the log, it looks like the first message after a long silence, and a
+comparison with the reader's wall clock would give different results in each replay. So the user declares which timestamps are
+wrong, for a range of offsets that already exist.
 """
 
 from __future__ import annotations
@@ -23,7 +24,7 @@ class Limit(NamedTuple):
 
 
 class Limits(tuple[Limit, ...]):
-    """Limits in ascending order."""
+    """The entries of ``max_timestamps``, sorted in ascending order."""
 
     __slots__ = ()
 
@@ -64,7 +65,7 @@ class Limits(tuple[Limit, ...]):
         return any(offset <= limit.offset and ms > limit.ms for limit in self)
 
     def checksum(self) -> int:
-        """The number that identifies these limits in a commit. It is 0 only if there are none."""
+        """Return the checksum that identifies these limits in a commit's metadata. It is 0 only if there are no limits."""
         if not self:
             return 0
         return 1 + crc32(" ".join(f"{limit.offset}:{limit.ms}" for limit in self).encode())

@@ -1,4 +1,7 @@
-"""``Marks``: the offsets at which the messages of each window begin. A commit names the oldest that is still needed."""
+"""``Marks``: tracks the offsets at which the messages of each window begin.
+
+Each commit stores the oldest such offset that a restart would still need, as ``first_needed``.
+"""
 
 from __future__ import annotations
 
@@ -26,10 +29,13 @@ class Needs(NamedTuple):
 
 
 class Marks:
-    """The marks of tumbling or sliding windows. Each mark is the first message that can contain a record for a new window.
+    """The marks of tumbling or sliding windows.
+
+    For each window, a mark records the offset of the first message that can contain a record for that window.
 
     Attributes:
-        next_ms: The first message with at least this timestamp must be passed to ``add``.
+        next_ms: The timestamp at which the next mark is due. The caller must call ``add`` for the first message that reaches
+            it.
         needed_ms: For sessions, the least timestamp that a restart after the latest message must replay. Otherwise it is 0.
     """
 
@@ -49,14 +55,20 @@ class Marks:
         self.next_ms = self._timing.first_of_next_window(ms)
 
     def needs_at(self, point: CommitPoint, clock_ms: int) -> Needs:
-        """What a restart from this point needs. Older marks are dropped, so the points must be passed in order."""
+        """Return what a restart from this commit point would need to replay.
+
+        This method discards the marks that are no longer needed, so pass the commit points in ascending order.
+        """
         needed_from_ms = self._timing.needed_from(clock_ms)
         mark = self._last_before(needed_from_ms, point.position)
         kept_from_ms = needed_from_ms + self._timing.lead_ms
         return Needs(mark.offset, mark.before_ms, kept_from_ms, self._timing.open_from(clock_ms))
 
     def _last_before(self, needed_from_ms: int, position: int) -> Mark:
-        """The last mark up to ``position`` that precedes all messages with at least this timestamp."""
+        """Return the latest mark from which a replay still reads every message with a timestamp of at least ``needed_from_ms``.
+
+        Marks after the offset ``position`` are not considered.
+        """
         marks = self._marks
         while len(marks) > 1 and marks[1].before_ms < needed_from_ms and marks[1].offset <= position:
             marks.popleft()

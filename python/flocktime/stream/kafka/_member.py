@@ -16,8 +16,8 @@ from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, To
 from flocktime._common.log import logger
 from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
 
-#: The time limit of the first request for the committed offsets. It is short, because a stop is noticed only between two
-#: requests. It doubles after each failure, up to ``ATTEMPT_S``, because the coordinator may only be slow.
+#: The timeout of the first request for the committed offsets. It is short, because the stop flag is checked only between
+#: requests. The timeout doubles after each failure, up to ``ATTEMPT_S``, so that a slow coordinator can still answer.
 _FIRST_ATTEMPT_S: Final = 1.0
 #: flocktime decides which offsets are committed, and where reading begins. These settings override the caller's settings.
 _OWN_SETTINGS: Final = {
@@ -27,8 +27,8 @@ _OWN_SETTINGS: Final = {
     "enable.auto.offset.store": False,
     "auto.commit.interval.ms": 200,
 }
-#: By default, a consumer notices new partitions only after five minutes. The client would derive a much shorter maximum age
-#: from the shorter interval, so the age is set to its usual value.
+#: Refresh the metadata often, because by default a consumer notices new partitions only after five minutes. librdkafka derives
+#: ``metadata.max.age.ms`` from the refresh interval, so that setting is pinned to its usual value.
 _REFRESH_SETTINGS: Final = {"topic.metadata.refresh.interval.ms": 2000, "metadata.max.age.ms": 900_000}
 #: Errors from which the client recovers by itself, without skipping a message.
 _TRANSIENT: Final = {
@@ -41,7 +41,8 @@ _TRANSIENT: Final = {
     KafkaError.NOT_COORDINATOR,
     KafkaError.UNKNOWN_MEMBER_ID,
 }
-#: Errors that follow if the topic was deleted, but also after one reply of a broker whose metadata is stale.
+#: The errors for an unknown topic or partition. They occur if the topic was deleted, but a single reply from a broker with
+#: stale metadata causes them too.
 _UNKNOWN: Final = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION}
 
 
@@ -68,7 +69,7 @@ def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
 
 
 class Member:
-    """One client in a consumer group. Rebalances call the two functions during ``poll`` and ``close``.
+    """One client in a consumer group. A rebalance calls ``on_assign`` and ``on_revoke`` from within ``poll`` or ``close``.
 
     Args:
         topic: The topic to read.
@@ -103,7 +104,10 @@ class Member:
         self._consumer.subscribe([self._topic.name], on_assign=self._assign, on_revoke=self._revoke)
 
     def force_rebalance(self) -> None:
-        """Leave the group and join it again. A new client is not enough, because a static member keeps its assignment."""
+        """Force a rebalance by leaving the group and joining it again.
+
+        Creating a new client would not be enough, because a static member gets its assignment back without a rebalance.
+        """
         self._consumer.unsubscribe()
         self.join()
 
@@ -133,7 +137,7 @@ class Member:
     def committed(self, numbers: Iterable[int]) -> list[TopicPartition]:
         """The group's offsets with their metadata. A partition without a committed offset has a negative offset.
 
-        This is the only request of the consumer that ``on_assign`` may make.
+        ``on_assign`` may call this method, but must make no other request through the consumer. ``_topic.py`` explains why.
         """
         asked = [TopicPartition(self._topic.name, number) for number in numbers]
         attempts = count()
@@ -142,7 +146,8 @@ class Member:
             limit_s = min(_FIRST_ATTEMPT_S * 2 ** next(attempts), ATTEMPT_S)
             answers = self._consumer.committed(asked, limit_s)
             for each in answers:
-                if each.error is not None:  # Its offset is negative too, so it would look like a new group.
+                # A partition with an error also has a negative offset, which would be mistaken for "nothing committed yet".
+                if each.error is not None:
                     raise KafkaException(each.error)
             return answers
 
@@ -157,7 +162,8 @@ class Member:
             code = error.args[0].code()
             if code in _UNKNOWN:
                 raise self._unknown_topic() from error
-            if code != KafkaError._STATE:  # That code means that this member has lost the partition.
+            # ``_STATE`` means that this member has lost the partition, which is harmless.
+            if code != KafkaError._STATE:
                 raise
 
     def _checked(self, number: int, items: list[Any]) -> Fetched:
@@ -175,8 +181,9 @@ class Member:
             else:
                 self._handle(error)
         if end is not None:
-            # Either offset can be too high. The event may be from before a rebalance that has moved the position back, and some
-            # versions of the client advance the position past the event, as if it were a message.
+            # Take the lower of the EOF event's offset and the client's position, because either can be too high. The event may
+            # date from before a rebalance that moved the position back. And some versions of the client advance the position
+            # past the event, as if the event were a message.
             end = min(end, self._position(number))
         return Fetched(number, messages, end)
 
@@ -202,7 +209,11 @@ class Member:
         return MustRejoin("a broker did not know the topic, so this member rejoins its consumer group")
 
     def _assign(self, _: Consumer, assigned: list[TopicPartition]) -> None:
-        """The rebalance callback. If it raised an exception, the client would read on from the committed offsets."""
+        """The rebalance callback, which sets the first offset of each new partition.
+
+        It must not raise an exception, because the client would then start reading at the committed offsets. So an error is
+        saved here, and ``poll`` raises it.
+        """
         starts = dict.fromkeys([each.partition for each in assigned], OFFSET_END)
         try:
             if starts and not self._is_closing:

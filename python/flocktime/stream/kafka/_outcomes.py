@@ -1,4 +1,4 @@
-"""The exception and the aside that only Kafka has."""
+"""The exception type and the ``Aside`` subclass that are specific to Kafka."""
 
 from __future__ import annotations
 
@@ -31,7 +31,7 @@ class MessageAside(Aside):
 
 
 def located(aside: Aside, topic: str, partition: int) -> MessageAside:
-    """The same aside, with the topic and the partition of its message."""
+    """Return a copy of the aside that also contains the topic and the partition of its message."""
     found = MessageAside(*aside)
     found.topic = topic
     found.partition = partition

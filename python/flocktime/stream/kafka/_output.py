@@ -1,4 +1,7 @@
-"""``Output``: puts commit points between a partition's outcomes, and joins the panes that one message causes in one window."""
+"""``Output``: inserts commit points between a partition's outcomes, which are its panes and asides.
+
+If one message causes several panes for the same window, ``Output`` merges them into one pane.
+"""
 
 from __future__ import annotations
 
@@ -48,19 +51,25 @@ class Output:
     def add(self, outcomes: list[Pane | Aside], point: CommitPoint) -> None:
         """Add outcomes of the current message, and the commit point after that message."""
         items = self._items
-        if items and cast("CommitPoint", items[-1]).position == point.position:  # The message has several records.
+        # If this message has already caused outcomes, move its commit point behind the new outcomes.
+        if items and cast("CommitPoint", items[-1]).position == point.position:
             items.pop()
         items += outcomes
         items.append(point)
 
     def release(self, message: Any) -> list[Item]:
-        """If many items have accumulated, remove and return those that further records of the current message cannot change."""
+        """Remove and return the items that are ready to emit, or nothing if too few items have accumulated.
+
+        ``message`` is the current message. An item is ready if the remaining records of that message cannot change it.
+        """
         if len(self._items) < self._release_at:
             return []
         items = self.remaining()
         settled = items[:-1]  # The last commit point must follow any further outcomes of its message.
         if self._has_lateness:
-            # A pane of an expired window cannot be corrected. Only tumbling and sliding windows show that by their start.
+            # Hold back the panes that another record of this message could still correct. A pane of an expired window cannot be
+            # corrected. For tumbling and sliding windows, the start shows whether a window has expired. For sessions, it does
+            # not.
             expired = self._windows.expired_start() if isinstance(self._windows, Aligned) else None
             offset = message.offset()
             for place, item in enumerate(settled):
@@ -68,7 +77,8 @@ class Output:
                     del settled[place:]  # This pane may still be joined with a correction.
                     break
         self._items = items[len(settled) :]
-        self._release_at = self._batch + 2 * len(self._items)  # Doubling keeps the cost of the repeated joins linear.
+        # The held items are scanned again at the next release. Doubling the threshold keeps the total cost of the scans linear.
+        self._release_at = self._batch + 2 * len(self._items)
         return settled
 
     def remaining(self) -> list[Item]:
@@ -77,7 +87,10 @@ class Output:
 
 
 def _without_ties(found: list[Item]) -> list[Item]:
-    """Join the panes that one message has caused in one window. They have the same index, so a sink could not order them."""
+    """Merge the panes that one message has caused for the same window.
+
+    Such panes have the same index, so a sink could not tell which pane is the latest.
+    """
     joined: dict[object, Any] = {}
     for place, item in enumerate(found):
         if isinstance(item, Pane):

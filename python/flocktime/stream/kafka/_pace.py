@@ -1,4 +1,4 @@
-"""``Pace``: how much work fits into one step."""
+"""``Pace``: sizes the batches of the reader's loop, so that each batch (a *step*) takes only a short time."""
 
 from __future__ import annotations
 
@@ -28,9 +28,10 @@ class Pace:
         self._has_shrunk = False
 
     def took(self, seconds: float, items: int) -> None:
-        """Note the duration of a step. The next full step aims at half of the budget."""
+        """Record the duration of a step, and adjust ``size`` so that a full step takes about half of the time budget."""
         if self._has_shrunk and seconds > self._budget_s:
-            # A smaller step has not helped, so each call has a fixed cost. Tiny steps would only multiply that cost.
+            # The step was too slow even after shrinking, so its cost is mostly a fixed overhead per call. Raise the budget,
+            # because even smaller steps would only pay that overhead more often.
             self._budget_s = min(4 * seconds, self._limit_s)
         self._has_shrunk = seconds > self._budget_s
         if self._has_shrunk or (items >= self.size and 2 * seconds < self._budget_s):

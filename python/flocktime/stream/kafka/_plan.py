@@ -1,4 +1,7 @@
-"""``Plan``: a query with the arguments that decide its results. It selects the classes for the query's kind of window."""
+"""``Plan``: bundles a query with the arguments of ``results`` that affect its output.
+
+It also selects the implementation: sessions need other classes than tumbling and sliding windows do.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from flocktime.stream.windows import Session
 
 
 class Plan:
-    """Creates the objects that run a query. The constructor raises any error of the query, before anything connects."""
+    """Creates the objects that run a query. If the query is invalid, the constructor raises before anything connects to Kafka."""
 
     def __init__(self, query: Query, decode: Decode, records: Records | None, limits: Limits) -> None:
         self.query = query
@@ -29,7 +32,7 @@ class Plan:
         self._timing = self.run(0, Start(0, is_whole=True)).feed.timing
 
     def run(self, number: int, start: Start) -> PartitionRun:
-        """Begin the partition with this number."""
+        """Create the ``PartitionRun`` for the partition with this number."""
         limits = self.limits.of(number)
         return self._run_class(self.query, self._decode, self._records, start, number=number, limits=limits)
 

@@ -1,8 +1,8 @@
 """``PartitionRun``: a query on one partition, as a state machine without I/O.
 
-``MessageFeed`` computes the outcomes of the messages. This module decides which outcomes are emitted: not those that were emitted
-before the restart, and not those of windows that lack messages. It also puts a ``CommitPoint`` after the outcomes of each
-message.
+``MessageFeed`` computes the outcomes (panes and asides) of the messages. This module decides which of them are emitted. It
+drops the outcomes that were already emitted before a restart, and the panes of windows that lack messages. It also puts a
+``CommitPoint`` after the outcomes of each message.
 """
 
 from __future__ import annotations
@@ -36,7 +36,7 @@ class PartitionRun:
 
     Attributes:
         position, end, ready, epoch, silent_from, is_whole: As in the public ``Partition``.
-        feed: Reads the messages, and counts what has become of them.
+        feed: Decodes the messages, adds their records to the windows, and counts the records that were dropped.
     """
 
     def __init__(
@@ -58,7 +58,8 @@ class PartitionRun:
         self._idle = self._new_idle()
         self._gap = Gap(is_skipped=start.is_skipping)
         self._skew = SkewWarning(query.windowed, self.feed.timing.wait_ms)
-        #: After a change of the query, it collects the results that replace the unfinished windows, until the replay ends.
+        #: Collects the results that replace the unfinished windows of an earlier query. It is set only if the query has
+        #: changed, and only until the replay ends.
         self._handover: Handover | None = None
         if start.unfinished is not None:
             self._handover = Handover(start.unfinished, self.feed.timing, start.ready)
@@ -74,16 +75,23 @@ class PartitionRun:
 
     @property
     def has_read_new(self) -> bool:
-        """Whether a message after the replay was read."""
+        """Whether this run has read past the end of the replay."""
         return self.position > self._start.ready
 
     def has_changed(self, messages: list[Any]) -> bool:
-        """Whether a replayed message is from a later leader than the commit. The brokers have then lost the original message."""
+        """Whether the brokers have lost a message before the committed offset, and stored a different message in its place.
+
+        The sign is a replayed message whose leader epoch is greater than the epoch that was committed.
+        """
         replayed = takewhile(lambda message: message.offset() < self.ready, messages)
         return any((message.leader_epoch() or 0) > self.epoch for message in replayed)
 
     def outcomes(self, messages: list[Any]) -> Iterator[Item]:
-        """Add the next messages. A commit point follows the outcomes of each message, and the last message."""
+        """Process the next messages, and yield their panes and asides, with commit points between them.
+
+        Each message that has outcomes is followed by a commit point. A final commit point follows the last message, even if
+        that message has no outcomes.
+        """
         if self._handover is not None:
             replayed = [message for message in messages if message.offset() < self.ready]
             messages = messages[len(replayed) :]
@@ -94,7 +102,11 @@ class PartitionRun:
             yield from self._read(messages)
 
     def pass_to(self, position: int) -> list[Item]:
-        """Pass offsets without a message, such as transaction markers. At the end of the replay, emit the handover's panes."""
+        """Advance to ``position``, past offsets that have no message, such as transaction markers.
+
+        Return a commit point for the new position. If this ends the replay, the panes that ``Handover`` has held precede that
+        point.
+        """
         self.position = max(self.position, position)
         items: list[Item] = []
         if self._handover is not None and self.position >= self.ready:
@@ -104,8 +116,12 @@ class PartitionRun:
         return items
 
     def early_panes(self, now_ms: int) -> Iterator[Pane | Aside]:
-        """Yield an early pane for each window that is due by ``now_ms``, once per silence. The replay must have ended."""
-        # The replay has ended. Disable its filter, which would drop the early panes at the committed offset.
+        """Yield an early pane for each window that is due by ``now_ms``. Call this only after the replay has ended.
+
+        A window gets at most one early pane until further messages arrive.
+        """
+        # ``_to_emit`` drops all outcomes up to the offset ``ready``, because they belong to the replay. Disable that check, or
+        # it would also drop the early panes of a partition that is idle at exactly that offset.
         self.ready = -1
         if self.clock is None:
             return
@@ -115,11 +131,17 @@ class PartitionRun:
             yield from emitted
 
     def is_progress(self, point: CommitPoint) -> bool:
-        """Whether a point is worth committing. The points of the replay are not."""
+        """Whether a commit point is worth committing.
+
+        A point within the replay is not, because the committed offset is ahead of it.
+        """
         return point.position > self.ready or (self._start.commits_again and point.position == self.ready)
 
     def offset_to_commit(self, point: CommitPoint, topic_id: str) -> CommittedOffset | None:
-        """What to commit for a point, or ``None`` if there has never been a message. The points must be passed in order."""
+        """Return the offset and metadata to commit for a point, or ``None`` if the partition has never had a message.
+
+        Pass the commit points in ascending order.
+        """
         metadata = self.metadata(point, topic_id)
         if metadata is None:
             return None
@@ -129,11 +151,12 @@ class PartitionRun:
         return CommittedOffset(point.position, leader_epoch, metadata)
 
     def metadata(self, point: CommitPoint, topic_id: str) -> OffsetMetadata | None:
-        """The metadata of ``offset_to_commit``."""
+        """Build the metadata to commit with a point, or return ``None`` if the partition has no log clock yet."""
         clock = point.clock
         record_clock = point.record_clock
         if committed := self._start.metadata:
-            # The replay may have missed the message that set the committed log clock.
+            # Never commit a lower log clock than before. The replay may have begun after the message that set the committed
+            # clock.
             clock = max(clock, committed.clock)
             record_clock = max(record_clock, committed.record_clock)
         if clock == NO_TIME:
@@ -154,7 +177,8 @@ class PartitionRun:
     def _read(self, messages: list[Any]) -> Iterator[Item]:
         end = messages[-1].offset() + 1
         if self.clock is None:
-            # The record of a message with a wrong timestamp arrives at the log clock. Without a log clock, it must be rejected.
+            # If ``max_timestamps`` excludes a message's timestamp, the log clock serves as the arrival time of its record.
+            # There is no log clock yet, so reject such messages until a message with a valid timestamp is read.
             wrong = list(takewhile(self._limits.exclude, messages))
             yield from (Aside(each.value(), each.offset(), "future") for each in wrong if each.offset() >= self.ready)
             messages = messages[len(wrong) :]
@@ -176,10 +200,14 @@ class PartitionRun:
         yield self._commit_point(end)
 
     def _to_emit(self, outcomes: list[Pane | Aside], position: int) -> list[Pane | Aside]:
-        """Select among the outcomes of the message before ``position``. An aside gets its offset, and a pane its index."""
+        """Return the outcomes that must be emitted, out of those that the message before ``position`` has caused.
+
+        Each aside gets the message's offset as its position, and each pane gets ``position`` as its index.
+        """
         is_new = position > self.ready
-        # A pre-release did not let bad messages advance the log clock, so it did not emit the windows that they close. The replay
-        # emits those windows, and recognises them by a log clock that exceeds the committed log clock.
+        # A replay normally emits no panes, but a commit from a pre-release of flocktime is an exception. There, bad messages
+        # did not advance the log clock, so the windows that such messages close were never emitted. If the replay's log clock
+        # exceeds the committed log clock, the panes belong to such windows, and must be emitted now.
         committed = self._start.metadata
         are_panes_new = is_new or (committed is not None and self.feed.clock > committed.clock)
         handover = self._handover
@@ -196,7 +224,7 @@ class PartitionRun:
             elif handover is not None and is_handed_over:
                 handover.hold(outcome, position)
             elif are_panes_new:
-                # This sets ``index`` and ``replaces``, and is much faster than ``_replace``.
+                # Copy the pane with a new ``index`` and ``replaces``. ``new_tuple`` is much faster than ``_replace``.
                 found.append(new_tuple(Pane, (*outcome[:6], position, self._idle.replaced_by(outcome))))
         return found
 
@@ -218,11 +246,17 @@ class PartitionRun:
         return IdleWindows(self.feed)
 
     def _estimate_before(self, first_ms: int) -> int:
-        """Bound the timestamps of the missing messages by the first message, whose producer lags by at most ``wait_ms``."""
+        """Estimate the greatest timestamp of the missing messages from ``first_ms``, the timestamp of the first message read.
+
+        The estimate assumes that this first message is less than ``wait_ms`` behind any earlier message.
+        """
         return first_ms + self.feed.timing.wait_ms - 1
 
     def _begin_after(self, before_ms: int) -> None:
-        """Omit the windows to which a missing message with at most this timestamp could belong."""
+        """Omit each window that could contain a record of a missing message.
+
+        Those messages have timestamps up to ``before_ms``.
+        """
         timing = self.feed.timing
         self._marks.begin_at(Mark(before_ms, self.position))
         self._gap.last_start = timing.moment(before_ms + timing.lead_ms)

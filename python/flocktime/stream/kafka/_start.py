@@ -10,20 +10,25 @@ from flocktime.stream.kafka._handover import Unfinished
 
 @dataclass(frozen=True)
 class Start:
-    """The *replay* reads from ``offset`` to the committed offset. It rebuilds the open windows, and emits nothing."""
+    """Describes where a member begins to read a partition, and what is known about the earlier messages.
+
+    After a restart, reading begins with a *replay* from ``offset`` to the committed offset. The replay rebuilds the open
+    windows, and emits nothing.
+    """
 
     #: The first offset to read.
     offset: int
     #: True if no window needs a message before ``offset``.
     is_whole: bool
-    #: An upper bound for the timestamps of the missing messages. Windows that they could belong to are omitted. If it is ``None``
-    #: and ``is_whole`` is false, the bound is estimated from the first message.
+    #: An upper bound for the timestamps of the deleted or skipped messages before ``offset``. A window that could need one of
+    #: those messages is omitted. If this is ``None`` and ``is_whole`` is false, the bound is estimated from the first message.
     before_ms: int | None = None
-    #: The offset at which the replay ends, with flocktime's metadata. Without it, there is no replay.
+    #: The committed offset and its metadata. The replay ends at that offset. If this is ``None``, there is no replay.
     committed: CommittedOffset | None = None
     #: The windows that an earlier query has left unfinished, if the query has changed.
     unfinished: Unfinished | None = None
-    #: For sessions, the committed bound for the timestamps of all messages before ``offset``. The next commit may repeat it.
+    #: For sessions only: an upper bound for the timestamps of all messages before ``offset``, taken from the last commit. If
+    #: the next commit still needs the messages from ``offset`` on, it stores this bound again.
     first_mark_ms: int | None = None
     #: Whether to commit at the end of the replay, even if no further message arrives.
     commits_again: bool = False

@@ -1,7 +1,7 @@
 """The windows of a query, measured in the milliseconds of Kafka's message timestamps.
 
-Three kinds of time occur here. A *timestamp* is in milliseconds. A *moment* is a time as the query's stream writes it: a number
-in the stream's ``unit``, or a ``datetime``. *Ticks* are the numbers with which the engine calculates.
+Three kinds of time occur here. A *timestamp* is a Kafka message time in milliseconds. A *moment* is a time in the form that the
+user's query uses: a number in the stream's ``unit``, or a ``datetime``. *Ticks* are the engine's internal unit of time.
 """
 
 from __future__ import annotations
@@ -19,7 +19,8 @@ from flocktime.stream.query import Query
 from flocktime.stream.times import UNITS
 from flocktime.stream.windows import Session
 
-#: The log clock before the first message. It is an integer, which compares fastest with timestamps.
+#: The value of the log clock before the first message. It is an integer rather than ``-inf``, because it is compared with
+#: integer timestamps, and that comparison is fastest between integers.
 NO_TIME: Final = -(2**62)
 #: Upper bounds, in seconds, for the length of a day, a week and a month in any time zone.
 CALENDAR_S: Final = {"day": 172_800, "week": 691_200, "month": 2_764_800}
@@ -61,13 +62,20 @@ class Timing:
         return self._scale.show(self._start_ticks(ms))
 
     def first_of_next_window(self, ms: int) -> int:
-        """The least timestamp of a message that can contain a record for a later window than a message at ``ms`` can."""
+        """Return the lowest message timestamp at which another window comes within reach.
+
+        A record's event time can be up to ``max_lead`` after its message's timestamp. So a message at ``ms`` can reach the
+        windows that start by ``ms + max_lead``. The result is the start of the next window, minus ``max_lead``.
+        """
         return self.ms(self._start_ticks(ms + self.lead_ms, later=1)) - self.lead_ms
 
     def needed_from(self, clock_ms: int, kept_from_ms: int | None = None) -> int:
-        """The least timestamp of a message for the tumbling or sliding windows that still accept records at this log clock.
+        """Return the lowest message timestamp that a restart at the log clock ``clock_ms`` must replay.
 
-        After a change of the query, ``kept_from_ms`` adds the windows that replace the unfinished windows of the earlier query.
+        Older messages cannot contribute to any tumbling or sliding window that still accepts records.
+
+        If the query has changed, pass the start of the earlier query's oldest unfinished window as ``kept_from_ms``. The result
+        then also covers the new query's windows from that time on.
         """
         start = cast("Aligned", self._windows).oldest_start(self.ticks(clock_ms))
         if kept_from_ms is not None:
@@ -96,11 +104,15 @@ def moment_converter(unit: str | None) -> Callable[[int], Any]:
 
 
 def timing_checksum(query: Query) -> int:
-    """Identify the settings that decide which windows accept a record, and when its result is emitted. It is never 0."""
+    """Return a checksum of the settings that decide which windows accept a record, and when results are emitted.
+
+    The checksum is never 0.
+    """
     windowed = query.windowed
     stream = windowed.stream
     window = [getattr(windowed.window, name, None) for name in ("size", "every", "offset", "zone")]
-    # Only sessions add a gap, so that the stored checksums of other windows stay valid.
+    # Include the gap only for sessions. Including it for all windows would change the checksums that groups have already
+    # committed.
     if gap := getattr(windowed.window, "gap", None):
         window.append(gap)
     delays = [stream.max_delay, windowed.lateness, stream.max_lead]

@@ -16,15 +16,16 @@ from flocktime.stream.kafka._run import PartitionRun
 
 @dataclass(eq=False)
 class Work:
-    """One partition of a member.
+    """The input and output queues of one partition that is assigned to this member.
 
     Attributes:
         run: The partition's windows.
         inbox: The messages that the run has not read yet.
         end: The offset after those messages, if the client has reached the end of the log.
-        batches: A computation in progress. Each step adds a batch to the outbox, and yields true if more batches may follow.
+        batches: The computation in progress, if any. Each ``next`` adds a batch of outcomes to the outbox, and returns true if
+            more batches may follow.
         outbox: The outcomes and commit points that the sink has not received yet.
-        acknowledged: The latest commit point that the sink has acknowledged, until it is stored.
+        acknowledged: The latest commit point that the sink has acknowledged. It is reset to ``None`` when its offset is stored.
     """
 
     run: PartitionRun

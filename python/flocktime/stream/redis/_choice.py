@@ -1,8 +1,9 @@
 """Which checkpoint ``Table.follow`` resumes from: the checkpoint in its database, or the checkpoint in Redis.
 
-``follow`` stores each checkpoint in the database first, and then copies it to Redis with a *mark*. A marked checkpoint is
-therefore only a copy, and the database decides. An unmarked checkpoint was saved by a loop without ``follow``, or an operator has
-removed its mark, and it must be respected. ``docs/development/progress-format.md`` lists the same outcomes.
+``follow`` stores each checkpoint in the database first, and then copies it to Redis with a *mark*: the field ``followed`` is
+set to the checkpoint's cursor. A marked checkpoint is therefore only a copy, and the database's checkpoint takes precedence. An
+unmarked checkpoint must be respected. Either an operator has removed its mark, or it was saved by a *loop*, which is a program
+that iterates over ``results`` without ``follow``. ``docs/development/progress-format.md`` lists the same outcomes.
 """
 
 from __future__ import annotations
@@ -28,8 +29,9 @@ class Choice(Enum):
     SOURCE = auto()
     #: Like ``SOURCE``, but ``follow`` has not read all earlier entries, so rows may be missing. Log a warning.
     SOURCE_AFTER_GAP = auto()
-    #: Redis has lost its checkpoint, or entries that ``follow`` has read. Use what remains in Redis, and log a warning. The
-    #: database's checkpoint includes the lost events, so it would count them twice if a writer sent them again.
+    #: Redis has lost its checkpoint, or has lost entries that ``follow`` had already read. Resume from what remains in Redis,
+    #: and log a warning. The database's checkpoint is not used, because it already includes the lost events, and would count
+    #: them twice if a writer sent them again.
     SOURCE_LOST_WRITES = auto()
 
 
@@ -37,13 +39,15 @@ class Choice(Enum):
 class Facts:
     """What Redis and the database contain for one query."""
 
-    #: The position of Redis's checkpoint. Without a checkpoint, its field ``position`` is -1.
+    #: How far the checkpoint in Redis has read the stream. If Redis has no checkpoint, ``in_redis.position`` is -1.
     in_redis: StreamPosition = field(default_factory=StreamPosition)
-    #: The field ``followed`` of Redis's checkpoint, or ``None`` if that field is absent. It is a mark if it equals the cursor.
+    #: The field ``followed`` of Redis's checkpoint, or ``None`` if that field is absent. The checkpoint is marked if this value
+    #: equals its cursor.
     followed: str | None = None
     #: The position of the database's checkpoint, or ``None``.
     in_database: StreamPosition | None = None
-    #: The progress of the table's rows. It can be ahead of both checkpoints, because rows are stored more often.
+    #: How far the stream had been read when rows were last stored. That can be ahead of both checkpoints, because rows are
+    #: stored more often than checkpoints.
     progress: ProgressDetails = field(default_factory=ProgressDetails)
     #: Whether the stream lacks the entry ``progress.read_cursor``, because that entry was trimmed or lost.
     is_entry_missing: bool = False
@@ -52,7 +56,7 @@ class Facts:
 
 
 def choose(facts: Facts) -> Choice:
-    """Decide without any I/O."""
+    """Decide which checkpoint the collector resumes from. This function does no I/O."""
     if _has_lost_entries(facts) or _has_lost_checkpoint(facts):
         return Choice.SOURCE_LOST_WRITES
     if facts.followed == facts.in_redis.cursor:
@@ -65,7 +69,10 @@ def choose(facts: Facts) -> Choice:
 
 
 def _has_lost_entries(facts: Facts) -> bool:
-    """Trimming never passes Redis's checkpoint. So if an entry after that checkpoint is missing, Redis has lost the entry."""
+    """Whether Redis has lost an entry that ``follow`` has already read.
+
+    Trimming deletes only entries before Redis's checkpoint. So a missing entry after that checkpoint was lost, not trimmed.
+    """
     return (
         facts.is_entry_missing
         and facts.progress.read_position > facts.in_redis.position
@@ -83,7 +90,9 @@ def _is_database_behind(facts: Facts) -> bool:
     in_database = facts.in_database or StreamPosition(position=0)
     if in_database.position < facts.in_redis.position:
         return True
-    # Positions can repeat after Redis has lost writes. So a backup from before that loss can be older despite its position.
+    # The database can be behind even though its position is not lower. Positions count entries, so Redis reuses them after it
+    # has lost writes, and the database may be a backup from before that loss. In that case, the last entry that the database
+    # has seen is missing from the stream, and the two cursors differ.
     return facts.is_entry_missing and in_database.cursor != facts.in_redis.cursor
 
 
@@ -91,12 +100,16 @@ def _has_skipped_entries(facts: Facts) -> bool:
     """Whether Redis's checkpoint includes entries whose results ``follow`` has not stored."""
     progress = facts.progress
     if progress.read_position < 0:
-        # Rows without any progress are from a loop, which ``follow`` now replaces. Nothing is missing then.
+        # ``follow`` has never stored its progress. If the table has rows anyway, the user is switching from a loop with
+        # ``Table.write``. That loop has stored the earlier results, so no rows are missing.
         return not facts.has_rows and facts.in_redis.position > 0
     return progress.read_position < facts.in_redis.position or progress.clock_ms < ms_of(facts.in_redis.cursor)
 
 
 def _has_loop_closed_windows(facts: Facts) -> bool:
-    """Whether a loop has advanced the log clock since ``follow`` stopped. That can close windows even without new entries."""
+    """Whether a loop without ``follow`` has advanced the log clock since ``follow`` last ran.
+
+    If so, that loop may have closed windows and consumed their results, even if it has read no new entries.
+    """
     is_from_loop = facts.followed == NOT_FOLLOWED
     return is_from_loop and facts.in_database is not None and facts.in_redis.clock > facts.progress.clock_ms

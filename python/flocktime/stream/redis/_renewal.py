@@ -1,4 +1,6 @@
-"""``Renewal``: renews the lease during a slow transaction. A standby that took over would only repeat the same slow work.
+"""``Renewal``: renews the collector's lease in Redis during a slow database transaction.
+
+Without renewals, a standby would take over, only to repeat the same slow transaction.
 
 The transaction must commit even if Redis hangs or has lost writes. So each renewal runs in a short-lived thread, and its
 result is ignored. Only a transaction that makes progress starts a renewal, so a collector that is stuck still loses its
@@ -39,6 +41,7 @@ class Renewal:
             self._thread = thread
 
     def _attempt(self) -> None:
-        with suppress(Exception):  # The collector's next call meets the same fault, and handles it.
+        # Ignore any error. The collector's next call to Redis runs into the same error, and handles it.
+        with suppress(Exception):
             # The generator yields only to pause before a retry, so one ``next`` makes exactly one attempt.
             next(self._lease.renew_if_due(), None)

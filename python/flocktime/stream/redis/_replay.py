@@ -1,8 +1,11 @@
-"""Lets replayed panes replace the panes that were delivered before Redis lost writes.
+"""``Replay``: after Redis has lost writes, tells the caller's sink which of its earlier results are obsolete.
 
-After such a loss, the collector resumes from an older checkpoint, which does not know the latest delivered panes. Resent
-events can arrive in another order, so the replay may never emit those panes again. Without this module, their rows would
-remain beside a merged session, or would block a correction that has a lower index.
+After such a loss, the collector resumes from an older checkpoint, and computes its results again. That checkpoint has no record
+of the panes that were delivered after it was saved. Resent events can arrive in another order, so the new panes may differ from
+those delivered panes.
+
+This module adds each delivered pane to the ``replaces`` of the new pane that covers its window. Otherwise the old row would
+remain beside a session that it was merged into, or would block a new result that has a lower index.
 """
 
 from __future__ import annotations
@@ -15,15 +18,23 @@ from flocktime.stream.outcomes import Pane
 
 
 class Replay:
-    """Adds the panes from before a loss to ``Pane.replaces``. It works only if the same process has delivered those panes."""
+    """Remembers the panes that were delivered before Redis lost writes, and adds them to the ``replaces`` of new panes.
+
+    The panes are kept in memory only, so this works only within the process that has delivered them.
+    """
 
     def __init__(self) -> None:
-        #: For each key, the panes that the sink has received, but that the restored engine does not know.
+        #: For each key, the panes that the sink has received after the restored checkpoint was saved.
         self._held: dict[Any, list[Pane]] = {}
 
     def begin(self, abandoned: Panes, restored: Panes) -> None:
-        """Remember what was delivered after the restored checkpoint."""
-        if restored.records >= abandoned.records:  # This is the first start, or a standby has continued the run.
+        """Remember the panes that were delivered after the restored checkpoint was saved.
+
+        ``abandoned`` contains the windows that this collector had in memory, and ``restored`` the windows from the checkpoint.
+        """
+        # There is nothing to remember if the checkpoint is not behind this collector. That is the case at the first start, and
+        # after a standby has continued the run.
+        if restored.records >= abandoned.records:
             return
         known = _delivered(restored)
         for window, pane in _delivered(abandoned).items():
@@ -33,7 +44,8 @@ class Replay:
     def link(self, pane: Pane) -> Pane:
         """Add the remembered panes that lie within this pane's window to its ``replaces``.
 
-        The pane keeps its index, even if that is lower, because later panes continue from the index in the checkpoint.
+        The pane keeps its own index, even if a replaced pane has a greater index. Raising the index would put this pane ahead
+        of the window's later panes, whose indexes continue from the checkpoint.
         """
         if pane.key not in self._held:
             return pane

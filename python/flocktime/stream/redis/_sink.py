@@ -1,4 +1,7 @@
-"""Where a collector's output goes: to the caller's loop, or to a table, which ``_following.py`` implements."""
+"""``Sink``: the destination of a collector's output.
+
+``CallerSink`` passes the panes to the caller's loop. ``TableSink`` in ``_following.py`` stores them in a table.
+"""
 
 from __future__ import annotations
 
@@ -14,7 +17,7 @@ from flocktime.stream.redis._steps import Steps
 class Sink(Protocol):
     """Receives a collector's outcomes, and stores and loads its checkpoints."""
 
-    #: The monotonic time before which the sink wants no periodic checkpoint.
+    #: The earliest monotonic time for the next periodic checkpoint. A sink can raise it to make checkpoints less frequent.
     save_at: float
 
     def resume(self, abandoned: Engine, /) -> Steps[tuple[Engine, StreamPosition]]:
@@ -24,7 +27,11 @@ class Sink(Protocol):
         """Receive an outcome, and return the pane that the collector must yield, if any."""
 
     def advance(self, entries: int, *, is_at_end: bool) -> None:
-        """Called after each read or delivery. ``entries`` is the number of entries read. ``is_at_end`` is false in a backlog."""
+        """Tell the sink that the collector has read a batch or delivered an outcome.
+
+        ``entries`` is the number of entries read, or 0 after a delivery. ``is_at_end`` is true if the latest read has reached
+        the end of the stream.
+        """
 
     def save(self, engine: Engine, reached: StreamPosition) -> Steps[None]:
         """Store a checkpoint."""
@@ -51,9 +58,9 @@ class CallerSink:
         """Do nothing, because the caller's loop stores each pane itself."""
 
     def save(self, engine: Engine, reached: StreamPosition) -> Steps[None]:
-        """Save the checkpoint, and clear the mark of ``follow``.
+        """Save the checkpoint in Redis, and clear its field ``followed``, which marks a checkpoint as saved by ``Table.follow``.
 
-        If this loop has delivered panes without reading a new entry, the old mark would still equal the cursor, and so stay
-        valid.
+        The mark is valid while that field equals the cursor. It must be cleared explicitly, because the caller's loop can
+        receive panes without any new entry being read, and the cursor then stays the same.
         """
         yield from self._checkpoints.save(self._checkpoints.state_of(engine), reached, followed=NOT_FOLLOWED)
