@@ -96,9 +96,10 @@ class Changes:
             start = self._offset_at(number, needed_from_ms)
             low, _ = self._topic.ranges([number])[number]
             return first < start and low < start
-        # The current query needs messages before ``first_needed``, which suggests a change. But an unchanged query can need
-        # such messages too: after an offset reset or a deletion, ``before_ms`` is only an estimate that includes the allowed
-        # delay. To exclude that case, report a change only if ``before_ms`` is the exact timestamp of a real message.
+        # The current query seems to need messages before ``first_needed``. Either the query has changed, or ``before_ms`` is too
+        # high. After an offset reset or a deletion, ``before_ms`` is an estimate: the first message's timestamp plus
+        # ``wait_ms - 1``. So report a change only if ``before_ms`` is exact, which means that it equals the greatest timestamp
+        # before ``first_needed``. If ``wait_ms`` is 0, an estimate can pass that test too, so report no change.
         if self._timing.wait_ms <= 0:
             return False
         return self._offset_at(number, before_ms) < first == self._offset_at(number, before_ms + 1)

@@ -74,7 +74,11 @@ class CommitGuard:
             self.report_wrong_definition()
 
     def check_filter(self, *, is_idle: bool) -> None:
-        """Log a message if, in all partitions of this member, no record has both passed the filters and been usable."""
+        """Report a query that seems wrong, because none of this member's records has reached a window yet.
+
+        If a match was unusable, log an error once ``SUSPICIOUS`` records have been dropped. If the filters have dropped every
+        record, log a warning instead.
+        """
         if self._is_proven:
             return
         if self._has_unusable_match:

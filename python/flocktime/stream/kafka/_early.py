@@ -44,7 +44,7 @@ class EarlyPanes:
         self._unused = count()
 
     def add(self, pane: Pane) -> None:
-        """Store a pane. An earlier pane of its key and window must have been popped."""
+        """Store a pane. If a pane with the same key and window is already stored, call ``pop`` first to remove it."""
         if pane.start not in self._numbers:
             self._numbers[pane.start] = next(self._unused)
         self._sizes[pane.start] += 1

@@ -205,9 +205,9 @@ class PartitionRun:
         Each aside gets the message's offset as its position, and each pane gets ``position`` as its index.
         """
         is_new = position > self.ready
-        # A replay normally emits no panes, but a commit from a pre-release of flocktime is an exception. There, bad messages
-        # did not advance the log clock, so the windows that such messages close were never emitted. If the replay's log clock
-        # exceeds the committed log clock, the panes belong to such windows, and must be emitted now.
+        # A replay normally emits no panes, because they were emitted before the restart. But in pre-releases of flocktime, bad
+        # messages did not advance the log clock. If a pre-release has committed the offset, the replay's log clock can
+        # therefore pass the committed log clock. The panes from that point on were never emitted, so emit them now.
         committed = self._start.metadata
         are_panes_new = is_new or (committed is not None and self.feed.clock > committed.clock)
         handover = self._handover
