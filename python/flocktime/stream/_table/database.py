@@ -1,6 +1,7 @@
 """``Database``: what a table needs from a database. ``sqlite.py`` and ``postgresql.py`` implement it.
 
-All other SQL is in ``statements.py`` and ``progress.py``, and is the same for every database.
+Each implementation contains the SQL that is specific to its database. The common SQL is in ``statements.py``, ``progress.py``
+and ``store.py``.
 """
 
 from __future__ import annotations
@@ -90,7 +91,7 @@ def shown(argument: str) -> str:
 def closer(owner: object, close: Callable[[], None]) -> Callable[[], None]:
     """Return a function that calls ``close`` once. That call also happens when ``owner`` is garbage-collected.
 
-    This closes the connection of a temporary table object, so ``Table(...).replace(...)`` needs no ``with`` block.
+    A ``Table`` that is no longer referenced thus closes its connection, so ``Table(...).replace(...)`` needs no ``with`` block.
     """
     finalizer = weakref.finalize(owner, close)
     # Do not close at exit: another exit handler may still write, and a forked child must not close its parent's connection.

@@ -39,8 +39,8 @@ class _Change(NamedTuple):
     #: The latest pane of the window.
     pane: Pane
     revision: int
-    #: The bounds of the rows that this pane replaces. If the pane has displaced other pending panes, this set also contains the
-    #: bounds of the rows that those panes would have replaced.
+    #: The bounds of the rows that this pane replaces. If the pane replaces pending panes, which are then never written, this
+    #: set also contains the bounds of the rows that those panes would have replaced.
     replaced: set[Bounds]
     #: Whether the pane must overwrite its window's row even though that row has a greater revision. See ``can_rewind``.
     is_rewound: bool
@@ -80,8 +80,8 @@ class Pending:
             bounds = bounds_of(old)
             earlier = changes.get((key, pane.epoch, bounds))
             is_unwritten_early = earlier is not None and old.kind == earlier.pane.kind == "early"
-            # If the replaced pane is an early pane that is still pending, it was not written, so there is no row to delete.
-            # Should the same pane have been written before a restart, ``DELETE_COVERED`` deletes that row.
+            # If the replaced pane is an early pane that is still pending, it was not written, so there is no row to delete. If
+            # the same pane was written before a restart, ``DELETE_COVERED`` deletes that row.
             if not is_unwritten_early:
                 replaced.add(bounds)
             if bounds == own:
@@ -113,8 +113,8 @@ class Pending:
     def in_bulk(self) -> Iterator[sql.Statement]:
         """Yield statements that each handle many rows.
 
-        All deletes run before all upserts, so the order of the panes is not preserved. That is safe only if the source has not
-        restarted, and repeated its output, while these panes were collected.
+        All deletes run before all upserts, so the order of the panes is not preserved. That is safe only if none of these panes
+        is a repeat of another. So the source must not have restarted while the panes were collected.
         """
         rows = []
         places = []

@@ -150,7 +150,8 @@ class PostgreSQL:
         """Execute statements in as few round trips as possible, and return the rows of the last ``SELECT``.
 
         Parameters are bound on the client, so that each request is one protocol message. Server-side binding needs several
-        messages. If a collector froze between them, the server would not consider it idle, and would never free its locks.
+        messages. If a collector froze between those messages, the server would not consider it idle, and would never free its
+        locks.
         """
         cursor = self._driver.ClientCursor(self._db)
         rows: Rows = []
@@ -199,7 +200,7 @@ def _with_hidden_bounds(sql: str, time_type: str) -> str:
 
     The planner's statistics do not include the latest window yet, so the planner would expect that window to have no rows. If
     the user has added an index on ``window_start`` or ``window_end``, the planner would then prefer that index to the primary
-    key. Each pane's statement would read the rows of all keys in its window.
+    key. With that index, each pane's statement would read the rows of all keys in its window.
     """
     if ":key_id" not in sql:
         return sql

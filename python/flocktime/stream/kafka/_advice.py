@@ -1,6 +1,6 @@
 """Compares the settings of a topic with what a query needs, and logs commands that correct them.
 
-None of those commands deletes messages.
+The logged commands never delete messages.
 """
 
 from __future__ import annotations

@@ -1,8 +1,9 @@
 """``AssignmentCheck``: notices partitions that no member of the consumer group reads.
 
-Kafka reports no error for such partitions, and assigns them only at the next rebalance, which may never happen. A partition can
-be left out in two ways. First, a broker may not know the topic yet when the group's leader computes the assignment. Second, if
-partitions are added while a static member restarts, that member gets its former assignment back, without the new partitions.
+Kafka reports no error for an unassigned partition, and assigns it only at the next rebalance, which may never happen. A
+partition can be left out in two ways. First, a broker may not know the topic yet when the group's leader computes the
+assignment. Second, if partitions are added while a static member restarts, that member gets its former assignment back, without
+the new partitions.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from typing import Any, Final
 from flocktime._common.steady import monotonic
 from flocktime.stream.kafka._topic import Topic, assigned_partitions
 
-#: The usual interval between two checks. A member that reads all partitions itself skips the check's request.
+#: The usual interval between two checks. A member that reads all partitions itself sends no request to the coordinator.
 INTERVAL_S: Final = 4.0
 
 
@@ -25,8 +26,8 @@ class AssignmentCheck:
         self._topic = topic
         self._group = group
         self._answer: Future[Any] | None = None
-        #: The current interval between two checks. It doubles whenever unread partitions are found. Each finding forces a
-        #: rebalance, so a fixed interval would constantly disturb a group that no rebalance can repair.
+        #: The current interval between two checks. It doubles whenever unread partitions are found. The reader forces a
+        #: rebalance each time. If rebalances do not help, a fixed interval would disturb the group constantly.
         self._interval_s = INTERVAL_S
         self._next_check = monotonic() + INTERVAL_S
         #: The partitions that this member has ever seen assigned.
@@ -60,7 +61,8 @@ class AssignmentCheck:
             self._suspects = set()
 
     def _unassigned(self, assigned: set[int] | None, own: Collection[int]) -> set[int]:
-        # An answer that lacks this member's own partitions is outdated, or is from a service that hides assignments.
+        # Ignore an answer that lacks this member's own partitions. Either the answer is outdated, or the brokers hide
+        # assignments.
         if assigned is None or not assigned.issuperset(own):
             return set()
         self._seen_assigned |= assigned

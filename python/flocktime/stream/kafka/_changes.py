@@ -83,7 +83,8 @@ class Changes:
         """Return the offset of the first message whose timestamp is at least ``ms``, or -1 if there is none."""
         return self._topic.offsets_at({number: ms})[number]
 
-    # The remaining methods are for commits of version 0.2.0 and earlier, which have no checksum of the query.
+    # The remaining methods handle offsets that flocktime 0.2.0 or earlier has committed. Their metadata has no checksum of the
+    # query.
 
     def _needed_other_messages(self, number: int, metadata: OffsetMetadata) -> bool:
         """Whether the current query would have committed another ``first_needed``, which shows that the query has changed."""
@@ -107,9 +108,9 @@ class Changes:
     def _estimated(self, number: int, metadata: OffsetMetadata) -> Unfinished:
         """Estimate where the unfinished windows begin, for a commit that does not record their start.
 
-        Those windows always begin after ``before_ms``, so the estimate of ``kept_from_ms`` is safe for any earlier
-        ``max_lead``. The estimate of ``open_from_ms`` assumes that ``max_lead`` is unchanged, but it affects only the indexes
-        of the panes.
+        The unfinished windows always begin after ``before_ms``, so the estimate of ``kept_from_ms`` is safe whatever
+        ``max_lead`` the earlier query had. The estimate of ``open_from_ms`` assumes that ``max_lead`` is unchanged. If that
+        assumption is wrong, only the indexes of the panes are affected.
         """
         kept_from_ms = metadata.before_ms + 1
         mark_ms = self._timing.first_of_next_window(metadata.before_ms)
@@ -120,7 +121,7 @@ class Changes:
     def _warn_of_unknown_query(self) -> None:
         """Warn once that the old commit cannot show whether the query has changed.
 
-        In those versions, two queries committed the same metadata if their delays had the same sum.
+        In flocktime 0.2.0 and earlier, two different queries committed the same metadata if their delays had the same sum.
         """
         if not self._has_warned:
             self._has_warned = True

@@ -2,8 +2,8 @@
 
 ``follow`` stores each offset in the database first, and then commits it to the group with a *mark*: the flag ``followed`` in
 the offset's metadata. A marked offset is therefore only a copy, and the database's offset takes precedence. An unmarked offset
-was set by an operator, or by a *loop*, which is a program that iterates over ``results`` without ``follow``. Such an offset
-must be respected. ``Resumer`` later logs its own warning if an operator has moved the offset.
+was set by an operator, or by a *loop*, which is a program that iterates over ``results`` without ``follow``. An unmarked offset
+takes precedence over the database's offset. If an operator has moved the offset, ``Resumer`` logs a warning later.
 ``docs/development/progress-format.md`` lists the same outcomes.
 """
 
@@ -30,8 +30,8 @@ class Choice(Enum):
     #: The group's offset is unmarked, and is ahead of what ``follow`` has read. Use it as for ``SOURCE``, but log a warning
     #: that rows may be missing.
     SOURCE_AFTER_GAP = auto()
-    #: The table's rows are from another topic that had the same name. Their greater revisions would keep new results from being
-    #: stored, so raise ``RecordsDeleted``.
+    #: The table's rows are from another topic that had the same name. Row revisions are derived from offsets, so the old rows
+    #: could have greater revisions than the new results, and block them. Raise ``RecordsDeleted``.
     OTHER_TOPIC = auto()
 
 
@@ -69,10 +69,10 @@ def choose(facts: Facts) -> Choice:
 
 
 def _after_a_move(facts: Facts, in_group: int) -> Choice:
-    """Decide for a group's offset that is unmarked, because an operator or a loop without ``follow`` has set it."""
+    """Decide where to resume if the group's offset is unmarked, which means that an operator or a loop has set it."""
     in_database = facts.in_database or 0
-    # A result replaces a row only if its revision is not lower, and revisions are derived from offsets. So a different topic
-    # can write to the existing rows only if its offset is at least the offset in the database.
+    # A result replaces a row only if its revision is not lower, and revisions are derived from offsets. So if the topic was
+    # replaced, its results can overwrite the existing rows only if the group's offset is at least the database's offset.
     if facts.is_other_topic and in_group < in_database and facts.has_rows:
         return Choice.OTHER_TOPIC
     # If the table has rows but the database has no offset, the user is switching from a loop with ``Table.write`` to

@@ -12,14 +12,14 @@ from flocktime.stream.kafka._outcomes import located
 from flocktime.stream.kafka._run import PartitionRun
 from flocktime.stream.outcomes import Aside
 
-#: The threshold for reporting that the query seems wrong. It applies to the number of asides, and separately, while commits are
-#: paused, to the number of records that the filters or the function ``records`` have dropped.
+#: The guard reports that the query seems wrong after this many asides. While an unusable match pauses the commits, the guard
+#: also reports after the filters and the function ``records`` have dropped this many records.
 SUSPICIOUS: Final = 100
 _CONSUMED: Final = "only a new group.id reads these messages again"
 
 
 class CommitGuard:
-    """Can hold back a member's commits until any record has reached a window, which proves that the query fits the topic.
+    """Holds back a member's commits while the query seems wrong. The first record that reaches a window ends the checks.
 
     ``runs`` returns the member's current partitions. A *match* is a record that has passed the query's filters. A match is
     *unusable* if it then became an aside (a rejected record), for example because it lacks a column.
@@ -43,8 +43,8 @@ class CommitGuard:
         """Whether this partition may commit the messages that it has read.
 
         Messages that the filters have dropped are usually committed, because a correct filter may match nothing in a partition.
-        The exception is a partition that has matches, while none of this member's matches has been usable. A column name is
-        then probably misspelt, so that partition must not commit. Matches that are replayed after a restart count as well.
+        But if a partition has matches, and all of this member's matches have been unusable, a column name is probably misspelt.
+        That partition must not commit. This rule also applies to matches that are replayed after a restart.
         """
         return self._is_proven or (self._has_omitted and run.feed.unusable_match is None)
 
@@ -95,7 +95,7 @@ class CommitGuard:
     def report_wrong_definition(self) -> None:
         """Log once that no record was usable.
 
-        This is not an exception, because a few bad messages would then stop a correct job at every start.
+        This method does not raise an exception, because a few bad messages would then stop a correct job at every start.
         """
         if self._is_proven or self._has_reported or all(run.clock is None for run in self._runs()):
             return

@@ -31,8 +31,8 @@ BAD: Final = (ValueError, TypeError, LookupError, ArithmeticError, AttributeErro
 #: A placeholder for the ``position`` of an aside whose message could not be decoded. ``PartitionRun`` later replaces it with
 #: the message's offset.
 _NO_RECORD: Final = -1
-#: A sentinel that ``_records`` yields for a message without a record. It ends the engine's input, so that ``steps`` regains
-#: control. That is necessary because such a message can still cause an aside, or close windows.
+#: A sentinel that ``_records`` yields if a message has no record, but causes an aside or makes windows due. The sentinel ends
+#: the engine's input, so that ``steps`` can emit those outcomes before the next message is read.
 _PAUSE: Final = object()
 _is_record: Final = partial(is_not, _PAUSE)
 _parse: Final = json.JSONDecoder().decode
@@ -49,8 +49,8 @@ class MessageFeed:
         skipped: The number of messages for which the function ``records`` has returned no record.
         unusable_match: The aside of the first record that passed the filters but could not be used. It stays ``None`` if
             another record had already reached a window.
-        has_ignored_field: Whether a record contained the timestamp field ``flocktime``, which this query ignores because it
-            orders records by their arrival. The reader then logs a warning.
+        has_ignored_field: Whether the query orders records by their arrival, although a record had a timestamp in its field
+            ``flocktime``. The reader then logs a warning that the field is ignored.
     """
 
     def __init__(self, query: Query, decode: Decode, records: Records | None, limits: Limits) -> None:
@@ -89,8 +89,9 @@ class MessageFeed:
         records = self._records(messages, marks)
         self._has_more = True
         while self._has_more:
-            # The engine raises ``WrongTime`` only if its very first record has an invalid time, and it also emits that record
-            # as an aside. After a restart, any bad record can happen to be the first, so the error must not end the loop.
+            # The engine raises ``WrongTime`` only if the first record that passes the query's filters has an invalid time. The
+            # engine also emits that record as an aside. After a restart, any bad record can happen to be the first, so the
+            # error must not end the loop.
             with suppress(WrongTime):
                 for _ in self.engine.steps(takewhile(_is_record, records)):
                     yield from self._close_due_windows()
@@ -203,7 +204,8 @@ def _parsed(value: bytes) -> Any:
 def _listed(records: Iterable[Any] | None) -> list[Any]:
     """Convert the result of the user's ``records`` function to a list.
 
-    If that function is a generator and fails halfway, none of the message's records has then reached a window.
+    That function may be a generator that fails halfway. Building the list first ensures that a bad message adds no records to a
+    window.
     """
     if isinstance(records, (Mapping, str, bytes)):
         raise TypeError(f"records must return a list of records, such as [record], not {type(records).__name__}")

@@ -23,7 +23,7 @@ class Gap:
 
     def __init__(self, *, is_skipped: bool) -> None:
         self._is_skipped = is_skipped
-        #: The key, start and end of each open window whose omission was already reported in an aside.
+        #: The key, start and end of each window for which an aside was emitted instead of an early pane.
         self._reported: set[object] = set()
         self.last_start: Any = None
 
@@ -34,8 +34,9 @@ class Gap:
     def asides_for(self, pane: Pane) -> list[Aside]:
         """Return the aside to emit instead of a pane that may lack messages, or nothing if its window was already reported.
 
-        The first early pane already causes an aside, because the window of an idle partition may never close. Every late pane
-        causes another aside, because it means that further records have arrived and are omitted too.
+        An omitted window is reported at its first pane, even if that pane is early, because the window of an idle partition may
+        never close. Every late pane causes another aside, because a late pane means that further records have arrived and are
+        omitted too.
         """
         window = pane.key, pane.start, pane.end
         if window in self._reported and pane.kind != "late":

@@ -1,4 +1,4 @@
-"""``Group``: the committed offsets of a consumer group, and the error if Kafka has deleted unread messages."""
+"""``Group``: the committed offsets of a consumer group, and the check that Kafka has not deleted unread messages."""
 
 from __future__ import annotations
 

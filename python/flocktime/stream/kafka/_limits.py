@@ -1,8 +1,8 @@
 """The argument ``max_timestamps``, which identifies the messages whose timestamps are wrongly in the future.
 
-Such a message cannot be detected automatically. In the log, it looks like the first message after a long silence, and a
-comparison with the reader's wall clock would give different results in each replay. So the user declares which timestamps are
-wrong, for a range of offsets that already exist.
+A message with a wrong timestamp cannot be detected automatically. In the log, it looks like the first message after a long
+silence, and a comparison with the reader's wall clock would give different results in each replay. So the user declares which
+timestamps are wrong, for a range of offsets that already exist.
 """
 
 from __future__ import annotations

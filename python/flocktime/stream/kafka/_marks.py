@@ -1,6 +1,6 @@
 """``Marks``: tracks the offsets at which the messages of each window begin.
 
-Each commit stores the oldest such offset that a restart would still need, as ``first_needed``.
+Each of these offsets is a *mark*. Each commit stores the mark from which a restart must replay, as ``first_needed``.
 """
 
 from __future__ import annotations
@@ -36,7 +36,8 @@ class Marks:
     Attributes:
         next_ms: The timestamp at which the next mark is due. The caller must call ``add`` for the first message that reaches
             it.
-        needed_ms: For sessions, the least timestamp that a restart after the latest message must replay. Otherwise it is 0.
+        needed_ms: For sessions, a restart after the latest message must replay all messages with at least this timestamp. For
+            other windows, it is 0.
     """
 
     def __init__(self, timing: Timing, offset: int) -> None:
@@ -46,7 +47,7 @@ class Marks:
         self.needed_ms = 0
 
     def begin_at(self, mark: Mark) -> None:
-        """Replace the first mark, once a bound for the timestamps of the unread messages is known."""
+        """Replace the first mark, once the timestamps of the messages before the first offset have a known upper bound."""
         self._marks[0] = mark
 
     def add(self, ms: int, offset: int, clock_ms: int) -> None:

@@ -27,8 +27,8 @@ _OWN_SETTINGS: Final = {
     "enable.auto.offset.store": False,
     "auto.commit.interval.ms": 200,
 }
-#: Refresh the metadata often, because by default a consumer notices new partitions only after five minutes. librdkafka derives
-#: ``metadata.max.age.ms`` from the refresh interval, so that setting is pinned to its usual value.
+#: Refresh the metadata often, because by default a consumer notices new partitions only after five minutes. librdkafka would
+#: also shorten ``metadata.max.age.ms`` to match the refresh interval, so that setting is pinned to its usual value.
 _REFRESH_SETTINGS: Final = {"topic.metadata.refresh.interval.ms": 2000, "metadata.max.age.ms": 900_000}
 #: Errors from which the client recovers by itself, without skipping a message.
 _TRANSIENT: Final = {
@@ -95,7 +95,7 @@ class Member:
         self._on_revoke = on_revoke
         self._is_incremental = "cooperative" in settings.get("partition.assignment.strategy", "cooperative")
         self._is_closing = False
-        #: The exception of ``on_assign``, which ``poll`` raises.
+        #: The exception that ``on_assign`` has raised, if any. ``poll`` raises it again.
         self._failure: Exception | None = None
         self.is_out_of_range = False
 

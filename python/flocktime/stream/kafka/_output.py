@@ -67,17 +67,18 @@ class Output:
         items = self.remaining()
         settled = items[:-1]  # The last commit point must follow any further outcomes of its message.
         if self._has_lateness:
-            # Hold back the panes that another record of this message could still correct. A pane of an expired window cannot be
-            # corrected. For tumbling and sliding windows, the start shows whether a window has expired. For sessions, it does
-            # not.
+            # Hold back the panes that another record of this message could still correct. A window that has *expired* accepts
+            # no more records, so its pane can be released. For tumbling and sliding windows, the pane's start shows whether the
+            # window has expired. For sessions, the start does not show that, so all panes of this message are held back.
             expired = self._windows.expired_start() if isinstance(self._windows, Aligned) else None
             offset = message.offset()
             for place, item in enumerate(settled):
                 if isinstance(item, Pane) and item.index > offset and (expired is None or item.start > expired):
-                    del settled[place:]  # This pane may still be joined with a correction.
+                    del settled[place:]  # ``_without_ties`` may still merge this pane with a correction.
                     break
         self._items = items[len(settled) :]
-        # The held items are scanned again at the next release. Doubling the threshold keeps the total cost of the scans linear.
+        # The held items are scanned again at the next release. Wait until their number has at least doubled, so that the total
+        # cost of the scans stays linear.
         self._release_at = self._batch + 2 * len(self._items)
         return settled
 
@@ -89,7 +90,7 @@ class Output:
 def _without_ties(found: list[Item]) -> list[Item]:
     """Merge the panes that one message has caused for the same window.
 
-    Such panes have the same index, so a sink could not tell which pane is the latest.
+    These panes have the same index, so without the merge, a sink could not tell which pane is the latest.
     """
     joined: dict[object, Any] = {}
     for place, item in enumerate(found):

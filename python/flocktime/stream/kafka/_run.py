@@ -81,7 +81,7 @@ class PartitionRun:
     def has_changed(self, messages: list[Any]) -> bool:
         """Whether the brokers have lost a message before the committed offset, and stored a different message in its place.
 
-        The sign is a replayed message whose leader epoch is greater than the epoch that was committed.
+        A replayed message reveals the replacement if its leader epoch is greater than the committed leader epoch.
         """
         replayed = takewhile(lambda message: message.offset() < self.ready, messages)
         return any((message.leader_epoch() or 0) > self.epoch for message in replayed)
@@ -133,7 +133,8 @@ class PartitionRun:
     def is_progress(self, point: CommitPoint) -> bool:
         """Whether a commit point is worth committing.
 
-        A point within the replay is not, because the committed offset is ahead of it.
+        A point within the replay is skipped, because it would move the committed offset back. The point at the end of the
+        replay is committed only if ``Start.commits_again`` is set.
         """
         return point.position > self.ready or (self._start.commits_again and point.position == self.ready)
 
@@ -202,7 +203,8 @@ class PartitionRun:
     def _to_emit(self, outcomes: list[Pane | Aside], position: int) -> list[Pane | Aside]:
         """Return the outcomes that must be emitted, out of those that the message before ``position`` has caused.
 
-        Each aside gets the message's offset as its position, and each pane gets ``position`` as its index.
+        An aside that concerns a record or a message gets the message's offset as its position. Each pane gets ``position`` as
+        its index.
         """
         is_new = position > self.ready
         # A replay normally emits no panes, because they were emitted before the restart. But in pre-releases of flocktime, bad
@@ -248,14 +250,15 @@ class PartitionRun:
     def _estimate_before(self, first_ms: int) -> int:
         """Estimate the greatest timestamp of the missing messages from ``first_ms``, the timestamp of the first message read.
 
-        The estimate assumes that this first message is less than ``wait_ms`` behind any earlier message.
+        The estimate assumes that each missing message has a timestamp below ``first_ms + wait_ms``. In other words, the first
+        message is not so far out of order that its record could be late.
         """
         return first_ms + self.feed.timing.wait_ms - 1
 
     def _begin_after(self, before_ms: int) -> None:
         """Omit each window that could contain a record of a missing message.
 
-        Those messages have timestamps up to ``before_ms``.
+        ``before_ms`` is an upper bound for the timestamps of the missing messages.
         """
         timing = self.feed.timing
         self._marks.begin_at(Mark(before_ms, self.position))

@@ -27,12 +27,14 @@ class Start:
     committed: CommittedOffset | None = None
     #: The windows that an earlier query has left unfinished, if the query has changed.
     unfinished: Unfinished | None = None
-    #: For sessions only: an upper bound for the timestamps of all messages before ``offset``, taken from the last commit. If
-    #: the next commit still needs the messages from ``offset`` on, it stores this bound again.
+    #: For sessions only: an upper bound for the timestamps of all messages before ``offset``, taken from the last commit. It
+    #: becomes the ``before_ms`` of the first ``Mark``, so later commits store it again for as long as their ``first_needed`` is
+    #: ``offset``.
     first_mark_ms: int | None = None
     #: Whether to commit at the end of the replay, even if no further message arrives.
     commits_again: bool = False
-    #: Whether Kafka still has messages before ``offset``.
+    #: Whether Kafka still has messages before ``offset``. If a window is omitted, this flag decides whether its aside reports
+    #: skipped messages or deleted messages.
     is_skipping: bool = False
     #: The partition's end offset, if it is known.
     end: int | None = None

@@ -24,7 +24,8 @@ from flocktime.stream.windows import Session
 NO_TIME: Final = -(2**62)
 #: Upper bounds, in seconds, for the length of a day, a week and a month in any time zone.
 CALENDAR_S: Final = {"day": 172_800, "week": 691_200, "month": 2_764_800}
-#: The pause between two searches for the oldest session, as a fraction of ``lateness``. Each search visits all sessions.
+#: ``SessionMarks`` periodically searches for the oldest session, to learn how far back a restart must read. Each search visits
+#: all sessions, so searches are separated by at least this fraction of ``lateness``.
 SEARCH_PAUSE: Final = 0.1
 
 
@@ -33,7 +34,7 @@ class Timing:
 
     Attributes:
         checksum: The ``timing_checksum`` of the query.
-        horizon_ms: How far back a restart reads at most.
+        horizon_ms: How far back a restart reads at most. For sessions, add the length of the longest session.
         lead_ms: ``max_lead``, which is how far a record's time may be after the log clock.
         wait_ms: The sum of ``max_delay`` and ``lateness``, which is how long a window accepts records after its end.
         moment: Converts a timestamp to a moment.
@@ -62,10 +63,10 @@ class Timing:
         return self._scale.show(self._start_ticks(ms))
 
     def first_of_next_window(self, ms: int) -> int:
-        """Return the lowest message timestamp at which another window comes within reach.
+        """Return the lowest timestamp at which a message can contain a record for a later window than a message at ``ms``.
 
-        A record's event time can be up to ``max_lead`` after its message's timestamp. So a message at ``ms`` can reach the
-        windows that start by ``ms + max_lead``. The result is the start of the next window, minus ``max_lead``.
+        A record's event time can be up to ``max_lead`` after its message's timestamp. So a message at ``ms`` can contain
+        records for the windows that start by ``ms + max_lead``. The result is the start of the next window, minus ``max_lead``.
         """
         return self.ms(self._start_ticks(ms + self.lead_ms, later=1)) - self.lead_ms
 

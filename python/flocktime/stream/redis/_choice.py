@@ -2,8 +2,9 @@
 
 ``follow`` stores each checkpoint in the database first, and then copies it to Redis with a *mark*: the field ``followed`` is
 set to the checkpoint's cursor. A marked checkpoint is therefore only a copy, and the database's checkpoint takes precedence. An
-unmarked checkpoint must be respected. Either an operator has removed its mark, or it was saved by a *loop*, which is a program
-that iterates over ``results`` without ``follow``. ``docs/development/progress-format.md`` lists the same outcomes.
+unmarked checkpoint in Redis takes precedence over the database's checkpoint. Either an operator has removed the mark, or the
+checkpoint was saved by a *loop*, which is a program that iterates over ``results`` without ``follow``.
+``docs/development/progress-format.md`` lists the same outcomes.
 """
 
 from __future__ import annotations
@@ -19,7 +20,7 @@ from flocktime.stream.redis._entries import ms_of
 class Choice(Enum):
     """Where the collector resumes, and why."""
 
-    #: Redis has no checkpoint, and has not lost one. Begin at the oldest entry.
+    #: Redis has no checkpoint, and nothing indicates that it has lost writes. Begin at the oldest entry.
     FIRST_START = auto()
     #: The usual restart. Use the database's checkpoint.
     DATABASE = auto()

@@ -2,9 +2,9 @@
 
 Without renewals, a standby would take over, only to repeat the same slow transaction.
 
-The transaction must commit even if Redis hangs or has lost writes. So each renewal runs in a short-lived thread, and its
-result is ignored. Only a transaction that makes progress starts a renewal, so a collector that is stuck still loses its
-lease.
+The transaction must commit even if Redis hangs or has lost writes. So each renewal runs in a short-lived thread, and its result
+is ignored. A renewal starts only between two statements of the transaction, so a collector that is stuck in one statement still
+loses its lease.
 """
 
 from __future__ import annotations

@@ -4,8 +4,9 @@ After such a loss, the collector resumes from an older checkpoint, and computes 
 of the panes that were delivered after it was saved. Resent events can arrive in another order, so the new panes may differ from
 those delivered panes.
 
-This module adds each delivered pane to the ``replaces`` of the new pane that covers its window. Otherwise the old row would
-remain beside a session that it was merged into, or would block a new result that has a lower index.
+This module adds each delivered pane to the ``replaces`` of the new pane that covers its window. Otherwise the sink could keep
+the row of an old session beside the new session that includes it. Or the sink could reject a new result, because the old row
+has a greater index.
 """
 
 from __future__ import annotations
@@ -44,8 +45,8 @@ class Replay:
     def link(self, pane: Pane) -> Pane:
         """Add the remembered panes that lie within this pane's window to its ``replaces``.
 
-        The pane keeps its own index, even if a replaced pane has a greater index. Raising the index would put this pane ahead
-        of the window's later panes, whose indexes continue from the checkpoint.
+        The pane keeps its own index, even if a replaced pane has a greater index. The indexes of the window's later panes
+        continue from the checkpoint. If this pane had a raised index, the sink would reject those later panes as older.
         """
         if pane.key not in self._held:
             return pane

@@ -60,7 +60,8 @@ class CallerSink:
     def save(self, engine: Engine, reached: StreamPosition) -> Steps[None]:
         """Save the checkpoint in Redis, and clear its field ``followed``, which marks a checkpoint as saved by ``Table.follow``.
 
-        The mark is valid while that field equals the cursor. It must be cleared explicitly, because the caller's loop can
-        receive panes without any new entry being read, and the cursor then stays the same.
+        A checkpoint counts as saved by ``follow`` while that field equals its cursor. The field must be cleared even though
+        reading usually changes the cursor, because on an idle stream, the caller's loop can receive panes while the cursor
+        stays the same.
         """
         yield from self._checkpoints.save(self._checkpoints.state_of(engine), reached, followed=NOT_FOLLOWED)
