@@ -57,7 +57,8 @@ class CommitGuard:
         if feed.unusable_match is not None and not self._has_unusable_match:
             self._has_unusable_match = True
             self._example = located(feed.unusable_match, self._topic, run.number)
-            # Report again, because an earlier report may have said that offsets are still being committed.
+            # A partition with an unusable match must not commit (see ``may_commit``). An earlier report may have warned that the
+            # messages are being committed, so allow a second report, which tells the user that commits are paused.
             self._has_reported = False
         if (feed.skipped or feed.omitted) and not self._has_omitted:
             self._has_omitted = True

@@ -207,9 +207,10 @@ class PartitionRun:
         its index.
         """
         is_new = position > self.ready
-        # A replay normally emits no panes, because they were emitted before the restart. But in pre-releases of flocktime, bad
-        # messages did not advance the log clock. If a pre-release has committed the offset, the replay's log clock can
-        # therefore pass the committed log clock. The panes from that point on were never emitted, so emit them now.
+        # A replay normally emits no panes, because they were emitted before the restart. An offset that a pre-release of
+        # flocktime has committed is an exception. Pre-releases did not advance the log clock for bad messages, but this version
+        # does. So the replay can reach a later log clock than the committed log clock, and close windows that the pre-release
+        # had left open. The panes of those windows were never emitted, so emit them now.
         committed = self._start.metadata
         are_panes_new = is_new or (committed is not None and self.feed.clock > committed.clock)
         handover = self._handover

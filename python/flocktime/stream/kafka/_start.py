@@ -13,7 +13,7 @@ class Start:
     """Describes where a member begins to read a partition, and what is known about the earlier messages.
 
     After a restart, reading begins with a *replay* from ``offset`` to the committed offset. The replay rebuilds the open
-    windows, and emits nothing.
+    windows, and normally emits nothing. ``Handover`` describes the main exception, which is a changed query.
     """
 
     #: The first offset to read.

@@ -58,10 +58,10 @@ class CallerSink:
         """Do nothing, because the caller's loop stores each pane itself."""
 
     def save(self, engine: Engine, reached: StreamPosition) -> Steps[None]:
-        """Save the checkpoint in Redis, and clear its field ``followed``, which marks a checkpoint as saved by ``Table.follow``.
+        """Save the checkpoint in Redis, and clear its field ``followed``.
 
-        A checkpoint counts as saved by ``follow`` while that field equals its cursor. The field must be cleared even though
-        reading usually changes the cursor, because on an idle stream, the caller's loop can receive panes while the cursor
-        stays the same.
+        ``Table.follow`` treats a checkpoint as its own if ``followed`` equals the checkpoint's cursor. On an idle stream, the
+        caller's loop can receive panes while the cursor stays the same. If the field kept its old value, a later ``follow``
+        would then mistake this checkpoint for its own.
         """
         yield from self._checkpoints.save(self._checkpoints.state_of(engine), reached, followed=NOT_FOLLOWED)
