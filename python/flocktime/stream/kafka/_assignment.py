@@ -26,8 +26,9 @@ class AssignmentCheck:
         self._topic = topic
         self._group = group
         self._answer: Future[Any] | None = None
-        #: The current interval between two checks. It doubles whenever unread partitions are found. The reader forces a
-        #: rebalance each time. If rebalances do not help, a fixed interval would disturb the group constantly.
+        #: The current interval between two checks. Whenever a check finds unread partitions, the reader forces a rebalance, and
+        #: this interval doubles. With a fixed interval, a problem that rebalances cannot fix would disturb the group
+        #: constantly.
         self._interval_s = INTERVAL_S
         self._next_check = monotonic() + INTERVAL_S
         #: The partitions that this member has ever seen assigned.
@@ -61,8 +62,8 @@ class AssignmentCheck:
             self._suspects = set()
 
     def _unassigned(self, assigned: set[int] | None, own: Collection[int]) -> set[int]:
-        # Ignore an answer that lacks this member's own partitions. Either the answer is outdated, or the brokers hide
-        # assignments.
+        # If the answer lacks this member's own partitions, the answer is outdated, or the brokers hide assignments. Ignore that
+        # answer, or partitions that do have a member could cause a forced rebalance.
         if assigned is None or not assigned.issuperset(own):
             return set()
         self._seen_assigned |= assigned

@@ -46,7 +46,10 @@ class Changes:
         return unfinished
 
     def rewound(self, number: int, committed: CommittedOffset) -> CommittedOffset:
-        """If ``max_timestamps`` has changed, move the offset back to the first message with a wrong timestamp."""
+        """If ``max_timestamps`` has changed since the commit, return the offset of the first message with a wrong timestamp.
+
+        Return ``committed`` itself if ``max_timestamps`` is unchanged, or if no such message precedes the committed offset.
+        """
         limits = self._limits.of(number)
         if committed.metadata is None or committed.metadata.limits == limits.checksum():
             return committed
@@ -93,14 +96,17 @@ class Changes:
             return False
         before_ms = metadata.before_ms
         needed_from_ms = self._timing.needed_from(metadata.clock)
-        if before_ms < needed_from_ms:  # The current query needs the same messages, or fewer.
+        if before_ms < needed_from_ms:
+            # The current query needs no message before ``first_needed``. If its replay would begin at a later offset, the query
+            # has changed. But if that offset is the oldest retained offset, a deletion may explain the later start instead.
             start = self._offset_at(number, needed_from_ms)
             low, _ = self._topic.ranges([number])[number]
             return first < start and low < start
-        # The current query seems to need messages before ``first_needed``. Either the query has changed, or ``before_ms`` is too
-        # high. After an offset reset or a deletion, ``before_ms`` is an estimate: the first message's timestamp plus
-        # ``wait_ms - 1``. So report a change only if ``before_ms`` is exact, which means that it equals the greatest timestamp
-        # before ``first_needed``. If ``wait_ms`` is 0, an estimate can pass that test too, so report no change.
+        # The current query seems to need messages before ``first_needed``. That proves a change only if ``before_ms`` is exact,
+        # which means that it equals the greatest timestamp before ``first_needed``. The last line tests that. After an offset
+        # reset or a deletion, ``before_ms`` is only an estimate: the first message's timestamp plus ``wait_ms - 1``. An
+        # estimate can be too high, and would make an unchanged query look changed. If ``wait_ms`` is 0, the test cannot tell an
+        # estimate from an exact value, so report no change.
         if self._timing.wait_ms <= 0:
             return False
         return self._offset_at(number, before_ms) < first == self._offset_at(number, before_ms + 1)
@@ -108,9 +114,9 @@ class Changes:
     def _estimated(self, number: int, metadata: OffsetMetadata) -> Unfinished:
         """Estimate where the unfinished windows begin, for a commit that does not record their start.
 
-        The unfinished windows always begin after ``before_ms``, so the estimate of ``kept_from_ms`` is safe whatever
-        ``max_lead`` the earlier query had. The estimate of ``open_from_ms`` assumes that ``max_lead`` is unchanged. If that
-        assumption is wrong, only the indexes of the panes are affected.
+        Whatever ``max_lead`` the earlier query had, its unfinished windows begin after ``before_ms``. So ``kept_from_ms`` is
+        estimated as ``before_ms + 1``, which misses no unfinished window. The estimate of ``open_from_ms`` assumes that
+        ``max_lead`` is unchanged. If that assumption is wrong, only the indexes of the panes are affected.
         """
         kept_from_ms = metadata.before_ms + 1
         mark_ms = self._timing.first_of_next_window(metadata.before_ms)

@@ -12,8 +12,8 @@ from flocktime.stream.kafka._outcomes import located
 from flocktime.stream.kafka._run import PartitionRun
 from flocktime.stream.outcomes import Aside
 
-#: The guard reports that the query seems wrong after this many asides. While an unusable match pauses the commits, the guard
-#: also reports after the filters and the function ``records`` have dropped this many records.
+#: The guard reports that the query seems wrong after this many asides. If a record has passed the filters and then become an
+#: aside, the guard also reports once the filters and the function ``records`` have dropped this many records.
 SUSPICIOUS: Final = 100
 _CONSUMED: Final = "only a new group.id reads these messages again"
 

@@ -34,9 +34,9 @@ class Gap:
     def asides_for(self, pane: Pane) -> list[Aside]:
         """Return the aside to emit instead of a pane that may lack messages, or nothing if its window was already reported.
 
-        An omitted window is reported at its first pane, even if that pane is early, because the window of an idle partition may
-        never close. Every late pane causes another aside, because a late pane means that further records have arrived and are
-        omitted too.
+        The window of an idle partition may never close, so an omitted window is reported at its first pane, even if that pane
+        is early. Further early or on-time panes of that window cause no aside. A late pane always causes an aside, because it
+        means that further records have arrived, and those records are omitted too.
         """
         window = pane.key, pane.start, pane.end
         if window in self._reported and pane.kind != "late":

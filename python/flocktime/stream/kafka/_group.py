@@ -36,7 +36,8 @@ class Group:
         self.topic.describe()
         offsets = {number: each.offset for number, each in self.committed(self.topic.numbers).items()}
         for number, offset in own_offsets.items():
-            # Use the greater offset. If this process was suspended, another member may have taken over and committed further.
+            # If this process was suspended, another member may have taken over the partition and committed further. So use the
+            # greater offset. This member's outdated offset could report the loss of messages that the group has already read.
             offsets[number] = max(offset, offsets.get(number, 0))
         if losses := losses_at(offsets, self.topic.ranges(offsets)):
             raise self.deleted(losses)

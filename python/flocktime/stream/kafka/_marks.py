@@ -47,7 +47,10 @@ class Marks:
         self.needed_ms = 0
 
     def begin_at(self, mark: Mark) -> None:
-        """Replace the first mark, once the timestamps of the messages before the first offset have a known upper bound."""
+        """Replace the first mark with ``mark``, whose ``before_ms`` bounds the timestamps of the messages that are not read.
+
+        The constructor does not know that bound, so its mark has ``NO_TIME``, as if no earlier message existed.
+        """
         self._marks[0] = mark
 
     def add(self, ms: int, offset: int, clock_ms: int) -> None:

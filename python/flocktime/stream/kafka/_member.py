@@ -27,8 +27,9 @@ _OWN_SETTINGS: Final = {
     "enable.auto.offset.store": False,
     "auto.commit.interval.ms": 200,
 }
-#: Refresh the metadata often, because by default a consumer notices new partitions only after five minutes. librdkafka would
-#: also shorten ``metadata.max.age.ms`` to match the refresh interval, so that setting is pinned to its usual value.
+#: By default, a consumer notices new partitions only after five minutes, so refresh the metadata every two seconds. librdkafka
+#: derives the default of ``metadata.max.age.ms`` from the refresh interval. Pin that setting to its usual value, or the cached
+#: metadata would expire within seconds.
 _REFRESH_SETTINGS: Final = {"topic.metadata.refresh.interval.ms": 2000, "metadata.max.age.ms": 900_000}
 #: Errors from which the client recovers by itself, without skipping a message.
 _TRANSIENT: Final = {
