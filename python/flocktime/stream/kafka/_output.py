@@ -51,7 +51,8 @@ class Output:
     def add(self, outcomes: list[Pane | Aside], point: CommitPoint) -> None:
         """Add outcomes of the current message, and the commit point after that message."""
         items = self._items
-        # If this message has already caused outcomes, move its commit point behind the new outcomes.
+        # If this message has already caused outcomes, move its commit point behind the new outcomes. Otherwise the message
+        # could be committed before the sink has received all of its outcomes.
         if items and cast("CommitPoint", items[-1]).position == point.position:
             items.pop()
         items += outcomes
@@ -67,9 +68,11 @@ class Output:
         items = self.remaining()
         settled = items[:-1]  # The last commit point must follow any further outcomes of its message.
         if self._has_lateness:
-            # Hold back the panes that another record of this message could still correct. A window that has *expired* accepts
-            # no more records, so its pane can be released. For tumbling and sliding windows, the pane's start shows whether the
-            # window has expired. For sessions, the start does not show that, so all panes of this message are held back.
+            # With ``lateness``, another record of this message can still correct a pane. Hold back the first such pane and all
+            # later items. Otherwise the sink would receive the pane and its correction with the same index. A window that has
+            # *expired* accepts no more records, so its pane can be released. For tumbling and sliding windows, the pane's start
+            # shows whether the window has expired. For sessions, the start does not show that, so all panes of this message are
+            # held back.
             expired = self._windows.expired_start() if isinstance(self._windows, Aligned) else None
             offset = message.offset()
             for place, item in enumerate(settled):

@@ -7,7 +7,7 @@ from typing import Final
 #: The number of items in the first step, and the most items in any step.
 FIRST: Final = 32
 MOST: Final = 10_000
-#: A step should take at most this long, so that a stop is noticed soon.
+#: The initial time budget of a step. It is short, so that a stop is noticed soon. ``Pace.took`` can raise the budget.
 BUDGET_S: Final = 0.5
 
 

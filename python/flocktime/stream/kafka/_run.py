@@ -90,12 +90,16 @@ class PartitionRun:
         """Process the next messages, and yield their panes and asides, with commit points between them.
 
         Each message that has outcomes is followed by a commit point. A final commit point follows the last message, even if
-        that message has no outcomes.
+        that message has no outcomes. The exception is the replay after a change of the query, whose messages get no commit
+        points of their own.
         """
         if self._handover is not None:
             replayed = [message for message in messages if message.offset() < self.ready]
             messages = messages[len(replayed) :]
-            if replayed:  # Nothing may be committed before the handover's panes are emitted.
+            if replayed:
+                # ``Handover`` holds its panes until the replay ends, so drop the replay's commit points. A commit would store
+                # the new query's checksum. After a crash, the next member would then not detect the change of the query, and
+                # the held panes would never be emitted.
                 yield from (each for each in self._read(replayed) if not isinstance(each, CommitPoint))
             yield from self.pass_to(self.ready if messages else self.position)
         if messages:
@@ -134,12 +138,12 @@ class PartitionRun:
         """Whether a commit point is worth committing.
 
         A point within the replay is skipped, because it would move the committed offset back. The point at the end of the
-        replay is committed only if ``Start.commits_again`` is set.
+        replay is committed only if ``Start.commits_again`` is set, or after ``early_panes`` has reset ``ready``.
         """
         return point.position > self.ready or (self._start.commits_again and point.position == self.ready)
 
     def offset_to_commit(self, point: CommitPoint, topic_id: str) -> CommittedOffset | None:
-        """Return the offset and metadata to commit for a point, or ``None`` if the partition has never had a message.
+        """Return the offset and metadata to commit for a point, or ``None`` if the partition has no log clock yet.
 
         Pass the commit points in ascending order.
         """
@@ -201,10 +205,10 @@ class PartitionRun:
         yield self._commit_point(end)
 
     def _to_emit(self, outcomes: list[Pane | Aside], position: int) -> list[Pane | Aside]:
-        """Return the outcomes that must be emitted, out of those that the message before ``position`` has caused.
+        """Filter the outcomes of one message, and return the outcomes that must be emitted.
 
-        An aside that concerns a record or a message gets the message's offset as its position. Each pane gets ``position`` as
-        its index.
+        ``position`` is the offset after that message. An aside that concerns a record or a message gets the message's offset
+        as its position. Each pane gets ``position`` as its index.
         """
         is_new = position > self.ready
         # A replay normally emits no panes, because they were emitted before the restart. An offset that a pre-release of
@@ -249,10 +253,11 @@ class PartitionRun:
         return IdleWindows(self.feed)
 
     def _estimate_before(self, first_ms: int) -> int:
-        """Estimate the greatest timestamp of the missing messages from ``first_ms``, the timestamp of the first message read.
+        """Return an estimated upper bound for the timestamps of the missing (deleted or skipped) messages.
 
-        The estimate assumes that each missing message has a timestamp below ``first_ms + wait_ms``. In other words, the first
-        message is not so far out of order that its record could be late.
+        ``first_ms`` is the timestamp of the first message that was read. Timestamps can be out of order, so a missing message
+        can have a greater timestamp. The estimate assumes that the difference is less than ``wait_ms``. With a greater
+        difference, the first message would be so far behind the log clock that its record could be late.
         """
         return first_ms + self.feed.timing.wait_ms - 1
 

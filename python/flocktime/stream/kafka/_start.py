@@ -27,9 +27,9 @@ class Start:
     committed: CommittedOffset | None = None
     #: The windows that an earlier query has left unfinished, if the query has changed.
     unfinished: Unfinished | None = None
-    #: For sessions only: an upper bound for the timestamps of all messages before ``offset``, taken from the last commit. It
-    #: becomes the ``before_ms`` of the first ``Mark``, so later commits store it again for as long as their ``first_needed`` is
-    #: ``offset``.
+    #: For sessions only: an upper bound for the timestamps of all messages before ``offset``, taken from the last commit. The
+    #: replay does not read those messages, so it cannot compute this bound again. The value becomes the ``before_ms`` of the
+    #: first ``Mark``. Otherwise a later commit whose ``first_needed`` is still ``offset`` would lose the bound.
     first_mark_ms: int | None = None
     #: Whether to commit at the end of the replay, even if no further message arrives.
     commits_again: bool = False

@@ -63,10 +63,11 @@ class Timing:
         return self._scale.show(self._start_ticks(ms))
 
     def first_of_next_window(self, ms: int) -> int:
-        """Return the lowest timestamp at which a message can contain a record for a later window than a message at ``ms``.
+        """Return the lowest timestamp of a message that can contain a record for the next window.
 
-        A record's event time can be up to ``max_lead`` after its message's timestamp. So a message at ``ms`` can contain
-        records for the windows that start by ``ms + max_lead``. The result is the start of the next window, minus ``max_lead``.
+        A record's event time can be up to ``max_lead`` after its message's timestamp. So a message with the timestamp ``ms``
+        can contain records for the windows that start by ``ms + max_lead``. The *next window* is the first window that starts
+        after that time. The result is the start of that window, minus ``max_lead``.
         """
         return self.ms(self._start_ticks(ms + self.lead_ms, later=1)) - self.lead_ms
 
