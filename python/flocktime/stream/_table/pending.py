@@ -80,8 +80,9 @@ class Pending:
             bounds = bounds_of(old)
             earlier = changes.get((key, pane.epoch, bounds))
             is_unwritten_early = earlier is not None and old.kind == earlier.pane.kind == "early"
-            # If the replaced pane is an early pane that is still pending, it was not written, so there is no row to delete. If
-            # the same pane was written before a restart, ``DELETE_COVERED`` deletes that row.
+            # If the replaced pane is an early pane that is still pending, this collector has not written it, so do not list its
+            # row for deletion. A collector may have written the same pane before a restart, but ``DELETE_COVERED`` deletes such
+            # an early row anyway.
             if not is_unwritten_early:
                 replaced.add(bounds)
             if bounds == own:

@@ -37,10 +37,10 @@ class PostgreSQL:
         WHERE attrelid = (SELECT oid FROM pg_class WHERE relname = :name AND pg_table_is_visible(oid))"""
     SELECT_TABLES = """SELECT relname FROM pg_class JOIN pg_namespace ON pg_namespace.oid = relnamespace
         WHERE nspname = current_schema() AND starts_with(relname, 'flocktime_')"""
-    #: This query compares the table's creation with the checkpoint's last write, using ``age(xmin)``, which shows which of two
-    #: rows was written later. The row of ``pg_attribute`` for the system column ``ctid`` stands for the creation, because
-    #: ``ALTER TABLE`` never changes that row. A restore of the whole database creates all tables before it inserts any
-    #: checkpoint. So the result table is newer than its checkpoint only if that table was restored alone.
+    #: This query finds out whether the result table was created after its checkpoint was last written. Of two rows, the row
+    #: with the smaller ``age(xmin)`` was written later. For the table's creation, the query uses the row of ``pg_attribute``
+    #: for the system column ``ctid``, because ``ALTER TABLE`` never changes that row. A restore of the whole database does not
+    #: count as a replacement, because it creates all tables before it inserts any checkpoint.
     SELECT_ORIGIN = """SELECT quote_ident(current_schema()), attrelid,
         age(xmin) < (SELECT age(xmin) FROM flocktime_checkpoints WHERE table_name = :name AND partition = :partition)
         FROM pg_attribute WHERE attname = 'ctid' AND attrelid = to_regclass('{table}')"""

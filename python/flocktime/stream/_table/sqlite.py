@@ -36,8 +36,9 @@ class SQLite:
             raise
         self._close = closer(self, self._db.close)
         self._has_switched = False
-        #: How long the next transaction waits for readers, if they have prevented the switch to WAL mode so far. Only the first
-        #: transaction waits. Later transactions try the switch without waiting.
+        #: If readers prevent the constructor's switch to WAL mode, each transaction tries the switch again. This attribute is
+        #: how long the next attempt waits for the readers. It is 0 after the first transaction, so later transactions don't
+        #: wait.
         self._postponed_s = WAIT_S - READERS_S
         self._switch_to_wal(READERS_S)
 

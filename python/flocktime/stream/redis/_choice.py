@@ -91,9 +91,9 @@ def _is_database_behind(facts: Facts) -> bool:
     in_database = facts.in_database or StreamPosition(position=0)
     if in_database.position < facts.in_redis.position:
         return True
-    # The database can be behind even though its position is not lower. Positions count entries, so Redis reuses them after it
-    # has lost writes, and the database may be a backup from before that loss. In that case, the last entry that the database
-    # has seen is missing from the stream, and the two cursors differ.
+    # Positions count entries, so after Redis has lost writes, new entries get the positions of the lost entries. A database
+    # backup from before that loss can therefore be behind even though its position is not lower. Detect such a backup by two
+    # signs: the last entry that it has seen is missing from the stream, and its cursor differs from Redis's cursor.
     return facts.is_entry_missing and in_database.cursor != facts.in_redis.cursor
 
 

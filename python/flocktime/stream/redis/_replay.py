@@ -43,10 +43,11 @@ class Replay:
                 self._held.setdefault(pane.key, []).append(pane)
 
     def link(self, pane: Pane) -> Pane:
-        """Add the remembered panes that lie within this pane's window to its ``replaces``.
+        """Return the pane, with the remembered panes that lie within its window added to its ``replaces``.
 
-        The pane keeps its own index, even if a replaced pane has a greater index. The indexes of the window's later panes
-        continue from the checkpoint. If this pane had a raised index, the sink would reject those later panes as older.
+        A replaced pane can have a greater index than this pane, but this pane keeps its own index. The window's later panes
+        continue to count from the index in the checkpoint. So if this method increased the index, the sink would reject those
+        later panes as older.
         """
         if pane.key not in self._held:
             return pane

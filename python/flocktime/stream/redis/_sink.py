@@ -21,7 +21,10 @@ class Sink(Protocol):
     save_at: float
 
     def resume(self, abandoned: Engine, /) -> Steps[tuple[Engine, StreamPosition]]:
-        """Load the checkpoint from which the collector continues, now that it holds the lease."""
+        """Load the checkpoint from which the collector continues, now that it holds the lease.
+
+        ``abandoned`` is the engine that the collector has used so far. The returned engine replaces it.
+        """
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         """Receive an outcome, and return the pane that the collector must yield, if any."""
