@@ -18,17 +18,16 @@ s/kafka\._resuming import Resumer/kafka._group import Group as KafkaGroup\nfrom 
 s/kafka\._reader import Reader, _Work/kafka._reader import Reader\nfrom flocktime.stream.kafka._plan import Plan\nfrom flocktime.stream.kafka._work import Work/
 s/"kafka\._partition", "kafka\._reader"/"kafka._run", "kafka._idle", "kafka._work"/
 s/kafka\._partition\.BATCH/kafka._run.BATCH/
-s/(\w+)\._feed\(/(lambda some: list(\1._run.outcomes(some)))(/
-s/\._commit\(/._run.metadata(/
-s/\b(partition)\._(pass_to|is_progress)\(/\1._run.\2(/
-s/one\._silent\(/one._run.early_panes(/
-s/one\._early\./one._run._idle._emitted./
-s/one\._identify\(0, (.*)\)$/one._run._limits = one._run.feed._limits = \1/
-s/^    return Resumer\(topic, consumer, .*/    plan, group = Plan(query, json.loads, lambda message: message.value(), Limits.parse(limits)), KafkaGroup("g", topic, consumer)\n    view = Partition.__new__(Partition)\n    view._run = plan.run(0, plan.resumer(group).starts([0], group.committed([0]))[0])\n    return view/
-s/^        resumer = Resumer\(self, self, .*/        plan = Plan(partition(self.query)._run.feed.engine.query, lambda value: value, None, Limits.parse(limits))/
-s/^        member = resumer\.partitions\(\[0\]\)\[0\]/        member, group = partition(self.query), KafkaGroup("group", self, self)\n        member._run = plan.run(0, plan.resumer(group).starts([0], group.committed([0]))[0])/
+s/\._commit\(/._windows.metadata(/
+s/\b(partition)\._(pass_to|is_progress)\(/\1._windows.\2(/
+s/one\._silent\(/one._windows.early_panes(/
+s/one\._early\./one._windows._idle._emitted./
+s/one\._identify\(0, (.*)\)$/one._windows._limits = one._windows.feed._limits = \1/
+s/^    return Resumer\(topic, consumer, .*/    plan, group = Plan(query, json.loads, lambda message: message.value(), Limits.parse(limits)), KafkaGroup("g", topic, consumer)\n    view = Partition.__new__(Partition)\n    view._take_over(plan.run(0, plan.resumer(group).starts([0], group.committed([0]))[0]))\n    return view/
+s/^        resumer = Resumer\(self, self, .*/        plan = Plan(partition(self.query)._windows.feed.engine.query, lambda value: value, None, Limits.parse(limits))/
+s/^        member = resumer\.partitions\(\[0\]\)\[0\]/        member, group = partition(self.query), KafkaGroup("group", self, self)\n        member._take_over(plan.run(0, plan.resumer(group).starts([0], group.committed([0]))[0]))/
 s/Resumer\(topic, consumer, "g", 0, reader\._new_partition.*/reader._plan.resumer(KafkaGroup("g", topic, consumer))/
 s/Reader\(query, \{\}, "topic", None, (.*), limits=Limits\(\)\)/Reader(Plan(query, dict, None, Limits()), {}, "topic", \1)/
-s/_Work\(0, Partition\(query, dict\)/Work(Partition(query, dict)._run/
+s/_Work\(0, Partition\(query, dict\)/Work(Partition(query, dict)._windows/
 s/partition = work\.partition/partition = work.run/
 s/work\.outbox \+= partition\.silent\(/work.outbox += partition.early_panes(/

@@ -56,7 +56,7 @@ def plan(query: fs.Query, limits: Any = ()) -> Plan:
 def started(plan: Plan, start: Start) -> Partition:
     """The public view of any run. The constructor accepts neither sessions nor a committed offset."""
     view = Partition.__new__(Partition)
-    view._run = plan.run(0, start)
+    view._take_over(plan.run(0, start))
     return view
 
 

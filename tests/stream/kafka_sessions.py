@@ -61,7 +61,7 @@ def resumed(query, log, commit=NO_COMMIT, low=0, limits=()):
 
 
 def last_commit(query, log):
-    run = resumed(query, log)._run
+    run = resumed(query, log)._windows
     *_, point = run.outcomes(messages(log))
     return len(log), str(run.metadata(point, "id"))
 

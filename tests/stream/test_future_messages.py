@@ -53,8 +53,8 @@ class Group:
         self.start = member.position
         if not (unread := self.sent[member.position : end]):
             return []
-        *found, point = member._run.outcomes(unread)
-        if point.position > member.ready and (commit := member._run.metadata(point, self.id)):
+        *found, point = member._feed(unread)
+        if point.position > member.ready and (commit := member._windows.metadata(point, self.id)):
             self.position, self.metadata = point.position, str(commit)
         return found
 

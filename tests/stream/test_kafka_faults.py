@@ -14,7 +14,7 @@ from confluent_kafka import KafkaError, KafkaException
 import flocktime.stream as fs
 from flocktime.stream._table.progress import Progress
 from flocktime.stream.kafka import RecordsDeleted
-from tests.stream.kafka_cluster import Cluster, item
+from tests.stream.kafka_cluster import START_MS, Cluster, item
 
 STREAM = fs.Stream(time="at", unit="ms", max_delay=2, max_lead=1)
 MINUTES = STREAM.window(fs.Tumbling(60)).agg(n=fs.count())
@@ -131,7 +131,7 @@ def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
     collector.run()
     move_to_another_cluster(cluster, range(120, 200), offset=0)
     for _ in range(2):
-        with pytest.raises(RecordsDeleted, match="another cluster"):
+        with pytest.raises(RecordsDeleted, match=r"another cluster.* partition 0 to 150 instead"):
             collector.run()
     assert collector.counts() == [60, 60, 30]
 
@@ -165,6 +165,24 @@ def test_an_emptied_table_accepts_lower_offsets(cluster, collector):
     collector.sql("DELETE FROM results")
     collector.run()
     assert collector.counts() == [60, 20]
+
+
+@pytest.mark.parametrize("cluster", [2], indirect=True)
+def test_an_emptied_table_accepts_its_second_partition_later(cluster, collector):
+    """By then, the first partition has new rows."""
+    for second in range(150):
+        cluster.send(second, 0)
+        cluster.send(second, 1)
+    collector.run()
+    collector.sql("DELETE FROM results")
+    cluster.topic_id = "second"
+    cluster.logs = [[], []]
+    cluster.commits = {0: (0, ""), 1: (0, "")}
+    for partition in 0, 1:
+        cluster.send(200, partition)
+        cluster.assignable = [partition]
+        collector.run(seconds=3)
+    assert collector.counts() == [1, 1]
 
 
 def test_a_topic_that_keeps_its_offsets_continues(cluster, collector):
@@ -272,6 +290,17 @@ def test_a_replay_without_matches_causes_no_warning(cluster, collector, caplog):
     for _ in range(2):
         collector.run(orders())
     assert (collector.counts(), caplog.text) == ([1], "")
+
+
+@pytest.mark.parametrize("last", [b"not JSON", b'{"at": 0}'], ids=["bad", "late"])
+def test_a_replay_without_usable_records_is_idle(cluster, collector, last, caplog):
+    """Everything was committed before the restart, so nothing holds the progress back, and no new group.id is advised."""
+    send(cluster, range(30))
+    cluster.logs[0].append(item(0, 30, ms=START_MS + 600_000, value=last))
+    for _ in range(2):
+        collector.run(seconds=30, aside=id)
+    assert collector.idle_since(time.time() - 10) == {0}
+    assert "group.id" not in caplog.text
 
 
 def test_a_slow_coordinator_gets_more_time(cluster, collector):

@@ -66,11 +66,11 @@ class Scenario:
         """Read to the end with random silences. Returns the outcomes, and the possible commits."""
         partition, topic, found = resumed(self.query, self.log, commit, low, self.limits), messages(self.log), []
         while partition.position < len(topic):
-            found += partition._run.outcomes(topic[partition.position :][: self.random.randint(1, batch)])
+            found += partition._feed(topic[partition.position :][: self.random.randint(1, batch)])
             if partition.position >= partition.ready and self.random.random() < 0.3:
                 found += partition.silent((partition.clock or START_MS) + self.random.randrange(20_000))
         points = [each for each in found if isinstance(each, CommitPoint) and each.position > commit[0]]
-        return found, list({each.position: str(partition._run.metadata(each, "id")) for each in points}.items())
+        return found, list({each.position: str(partition._windows.metadata(each, "id")) for each in points}.items())
 
     def check_restart(self, uninterrupted, commit, low):
         """Compare a new member with a member that never crashed, and return its possible commits."""

@@ -4,8 +4,10 @@ from __future__ import annotations
 
 import json
 import threading
+from copy import copy
 from datetime import UTC, datetime, timedelta
 from typing import Any
+from unittest.mock import patch
 
 import pytest
 from confluent_kafka import KafkaError, KafkaException
@@ -80,9 +82,9 @@ def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log,
             before_ms = commit.greatest_unread(low, start, needed)
             reader = started(plan(query), Start(start, True, before_ms, CommittedOffset(position, None, commit)))
         if unread := sent[reader.position : end]:
-            *outcomes, point = reader._run.outcomes(unread)
+            *outcomes, point = reader._feed(unread)
             found += outcomes
-            commit, position = OffsetMetadata.parse(str(reader._run.metadata(point, "id")), ""), end
+            commit, position = OffsetMetadata.parse(str(reader._windows.metadata(point, "id")), ""), end
     expected = panes_of(partition(query).feed(sent)) if sent else []
     if has_lost:
         assert all(pane in expected for pane in panes_of(found))
@@ -93,8 +95,8 @@ def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log,
 def test_old_messages_are_not_needed() -> None:
     """The commit names the first message that the open window may need, and a time that no earlier message exceeds."""
     one = Partition(COUNTS, lambda value: value)
-    *_, point = one._run.outcomes([reading(offset, second) for offset, second in enumerate([1, 5, 18, 19, 22, 25])])
-    assert one._run.metadata(point, "id")[:6] == ("id", 25_000, 25_000, 3, 18_000, 0)
+    *_, point = one._feed([reading(offset, second) for offset, second in enumerate([1, 5, 18, 19, 22, 25])])
+    assert one._windows.metadata(point, "id")[:6] == ("id", 25_000, 25_000, 3, 18_000, 0)
 
 
 @pytest.mark.parametrize("value", [None, {"no": "time"}])
@@ -106,9 +108,9 @@ def test_an_unusable_message_moves_the_log_clock(value: Any) -> None:
 
     sent = [reading(0, 1), Message(1, 30_000, value)]
     one = Partition(COUNTS, decode)
-    *outcomes, point = one._run.outcomes(sent)
+    *outcomes, point = one._feed(sent)
     assert [(pane.start, pane.index) for pane in panes_of(outcomes)] == [(0, 2)]
-    assert one._run.metadata(point, "id")[:3] == ("id", 1_000, 30_000)
+    assert one._windows.metadata(point, "id")[:3] == ("id", 1_000, 30_000)
     committed = CommittedOffset(2, None, OffsetMetadata.parse("flocktime/1 id 1000", ""))
     upgraded = started(Plan(COUNTS, decode, None, Limits()), Start(0, True, committed=committed))
     assert upgraded.feed(sent) == panes_of(outcomes)
@@ -127,7 +129,7 @@ def test_a_message_has_any_number_of_records() -> None:
         .agg(n=fs.count())
     )
     sent = [reading(0, 1, keys="ab"), reading(1, 2, keys=["a", 5]), reading(2, 20, keys=""), reading(3, 21, keys="aa")]
-    found = list(Partition(late, json.loads, records=records)._run.outcomes(sent))
+    found = Partition(late, json.loads, records=records)._feed(sent)
     shown = [
         each.position if isinstance(each, CommitPoint | fs.Aside) else (each.key, each.value["n"]) for each in found
     ]
@@ -245,3 +247,16 @@ def test_a_refused_permission_is_reported_at_once(code: int) -> None:
         topic.patiently(request)
     assert not errors
     assert topic.patiently(request) == "answer"
+
+
+def test_the_attributes_of_a_partition_are_plain() -> None:
+    """A subclass can declare them, a mock can patch them, and a copy keeps their values."""
+
+    class Declaring(Partition):
+        position: int = 0
+
+    one = Declaring(COUNTS, lambda value: value)
+    before = copy(one)
+    with patch.object(one, "ready", 2):
+        assert one.feed([reading(0, 1), reading(1, 30)]) == []
+    assert (before.position, vars(one)["position"], one.ready) == (0, 2, 0)

@@ -16,10 +16,10 @@ def test_an_emptied_partition_omits_nothing(query, restarts, caplog):
     """That holds even if its first messages arrive during a restart, which also changes the query."""
     partition = resumed(paths(gap=3) if restarts else query, LOG[:1], low=1)
     assert "can be incomplete" in caplog.text
-    [point] = partition._run.pass_to(1)
-    assert partition._run.is_progress(point)
+    [point] = partition._windows.pass_to(1)
+    assert partition._windows.is_progress(point)
     if restarts:
-        partition = resumed(query, LOG, (1, str(partition._run.metadata(point, "id"))), low=1)
+        partition = resumed(query, LOG, (1, str(partition._windows.metadata(point, "id"))), low=1)
     assert [pane.value["steps"] for pane in partition.feed(messages(LOG)[1:])] == [[1000, 1002], [1003]]
 
 

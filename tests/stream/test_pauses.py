@@ -117,7 +117,7 @@ def test_the_batch_size_changes_nothing(query, log):
         with batches_of(size):
             found = [run.feed([step]) if isinstance(step, dict) else run.tick(step) for step in log]
             for some in filter(None, (messages(log)[:4], messages(log)[4:])):
-                found += list(one._run.outcomes(some)), one.silent(some[-1].ms + 20_000)
+                found += one._feed(some), one.silent(some[-1].ms + 20_000)
         return repr(found), run.report()
 
     assert transcript(1) == transcript(10**6)
@@ -136,7 +136,7 @@ def test_the_kafka_reader_computes_on_demand(value, lateness):
     query, computed = observed(fs.Stream(unit="s", max_delay=0), lateness=lateness)
     reader = Reader(Plan(query, dict, None, Limits()), {}, "topic", lambda _: None)
     reader._store = reader._yielding.took = lambda *_: None
-    work = Work(Partition(query, dict)._run, [KafkaMessage(0, 1000, {"at": 1}), KafkaMessage(1, 500_000, value)])
+    work = Work(Partition(query, dict)._windows, [KafkaMessage(0, 1000, {"at": 1}), KafkaMessage(1, 500_000, value)])
     indexes = []
     while work.is_busy:
         for _, panes in reader._turn(work):
@@ -152,13 +152,13 @@ def test_a_silent_partition_computes_on_demand():
     query, computed = observed(fs.Stream(unit="s", max_delay=0))
     one = Partition(query, dict)
     one.feed([Message(0, 1000, {"at": 1})])
-    panes = one._run.early_panes(500_000)
+    panes = one._windows.early_panes(500_000)
     early = [next(panes)]
     assert len(computed) == 3
     early += panes
-    assert len(one._run._idle._emitted.spans[None]) == 1
+    assert len(one._windows._idle._emitted.spans[None]) == 1
     assert [pane.replaces for pane in one.feed([Message(1, 500_000, {"at": 500})])] == [(pane,) for pane in early]
-    assert not one._run._idle._emitted.spans
+    assert not one._windows._idle._emitted.spans
 
 
 @given(st.lists(st.tuples(st.booleans(), st.integers(0, 4), st.sampled_from([1, 1.0, None]), st.booleans())))

@@ -64,7 +64,7 @@ class History:
         """The panes of a member, and its possible commits, each with the number of panes before it."""
         partition, messages, output = kafka.resumed(self.query(), log, commit), kafka.messages(log), []
         while partition.position < len(log):
-            output += partition._run.outcomes(messages[partition.position :][: self.random.randint(1, max_batch)])
+            output += partition._feed(messages[partition.position :][: self.random.randint(1, max_batch)])
             if partition.position >= partition.ready and self.random.random() < 0.3:
                 output += partition.silent(partition.clock + self.random.randrange(20_000))
         panes, commits = [], {}
@@ -72,7 +72,7 @@ class History:
             if isinstance(each, fs.Pane):
                 panes.append(each)
             elif isinstance(each, CommitPoint) and each.position > commit[0]:
-                commits.setdefault((each.position, str(partition._run.metadata(each, "id"))), len(panes))
+                commits.setdefault((each.position, str(partition._windows.metadata(each, "id"))), len(panes))
         return panes, list(commits.items())
 
     def feed(self, run, entries):

@@ -49,7 +49,7 @@ class Facts:
     in_database: int | None = None
     #: Whether the database's offset belongs to a topic with another id.
     is_other_topic: bool = False
-    #: Whether the result table contains any row.
+    #: Whether the result table contains any row. If ``is_other_topic`` is true, only the rows of this partition count.
     has_rows: bool = True
 
 

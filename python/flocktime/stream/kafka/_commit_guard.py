@@ -104,6 +104,9 @@ class CommitGuard:
         # If the filters have dropped all records, ``check_filter`` logs the warning.
         if example is None and self._omitted():
             return
+        # A replay alone is no evidence against the function ``records``. It emits no asides, and can be very short.
+        if example is None and not any(run.has_read_new for run in self._runs()):
+            return
         self._has_reported = True
         if example is None:
             logger("flocktime.stream").warning(

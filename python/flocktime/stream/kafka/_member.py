@@ -7,7 +7,7 @@ Each method here checks the result of its own call, so callers see only valid va
 from __future__ import annotations
 
 from collections.abc import Callable, Iterable
-from itertools import count, groupby
+from itertools import groupby
 from operator import methodcaller
 from typing import Any, Final, NamedTuple
 
@@ -17,7 +17,7 @@ from flocktime._common.log import logger
 from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
 
 #: The timeout of the first request for the committed offsets. It is short, because the stop flag is checked only between
-#: requests. The timeout doubles after each failure, up to ``ATTEMPT_S``, so that a slow coordinator can still answer.
+#: requests. The timeout doubles after each timeout, up to ``ATTEMPT_S``, so that a slow coordinator can still answer.
 _FIRST_ATTEMPT_S: Final = 1.0
 #: flocktime decides which offsets are committed, and where reading begins. These settings override the caller's settings.
 _OWN_SETTINGS: Final = {
@@ -141,11 +141,16 @@ class Member:
         ``on_assign`` may call this method, but must make no other request through the consumer. ``_topic.py`` explains why.
         """
         asked = [TopicPartition(self._topic.name, number) for number in numbers]
-        attempts = count()
+        limit_s = _FIRST_ATTEMPT_S
 
         def ask() -> list[TopicPartition]:
-            limit_s = min(_FIRST_ATTEMPT_S * 2 ** next(attempts), ATTEMPT_S)
-            answers = self._consumer.committed(asked, limit_s)
+            nonlocal limit_s
+            try:
+                answers = self._consumer.committed(asked, limit_s)
+            except KafkaException as error:
+                if error.args[0].code() == KafkaError._TIMED_OUT:
+                    limit_s = min(2 * limit_s, ATTEMPT_S)
+                raise
             for each in answers:
                 # A partition with an error also has a negative offset, which would be mistaken for "nothing committed yet".
                 if each.error is not None:
