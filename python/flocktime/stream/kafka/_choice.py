@@ -71,8 +71,9 @@ def choose(facts: Facts) -> Choice:
 def _after_a_move(facts: Facts, in_group: int) -> Choice:
     """Decide where to resume if the group's offset is unmarked, which means that an operator or a loop has set it."""
     in_database = facts.in_database or 0
-    # A result replaces a row only if its revision is not lower, and revisions are derived from offsets. So if the topic was
-    # replaced, its results can overwrite the existing rows only if the group's offset is at least the database's offset.
+    # The database's offset belongs to another topic with the same name. A result overwrites a row only if the result's revision
+    # is at least the row's revision, and revisions are derived from offsets. So if the new topic resumed at a lower offset than
+    # the old topic had reached, the old rows could block the new results.
     if facts.is_other_topic and in_group < in_database and facts.has_rows:
         return Choice.OTHER_TOPIC
     # If the table has rows but the database has no offset, the user is switching from a loop with ``Table.write`` to

@@ -32,7 +32,10 @@ class Idle(Protocol):
         """Return the value for ``pane.replaces``, including any early pane that was emitted for the same window."""
 
     def wake(self) -> None:
-        """Record that messages have arrived. When the partition is next idle, the changed windows get new early panes."""
+        """Record that messages have arrived, so that ``batches`` yields new early panes when the partition is next idle.
+
+        A session gets a new early pane only if it has changed. An open tumbling or sliding window can get an equal pane again.
+        """
 
 
 class IdleWindows:

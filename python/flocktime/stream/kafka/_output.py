@@ -68,11 +68,13 @@ class Output:
         items = self.remaining()
         settled = items[:-1]  # The last commit point must follow any further outcomes of its message.
         if self._has_lateness:
-            # With ``lateness``, another record of this message can still correct a pane. Hold back the first such pane and all
-            # later items. Otherwise the sink would receive the pane and its correction with the same index. A window that has
-            # *expired* accepts no more records, so its pane can be released. For tumbling and sliding windows, the pane's start
-            # shows whether the window has expired. For sessions, the start does not show that, so all panes of this message are
-            # held back.
+            # With ``lateness``, a later record of the current message can correct a pane that this message has already caused.
+            # The pane and its correction would have the same index, so the sink could not tell which is newer. So find the first
+            # pane of this message that can still be corrected, and hold back that pane and all later items.
+            #
+            # A pane cannot be corrected once its window has *expired* (accepts no more records). For tumbling and sliding
+            # windows, the pane's start shows whether the window has expired. For sessions, the start does not show that, so all
+            # panes of this message are held back.
             expired = self._windows.expired_start() if isinstance(self._windows, Aligned) else None
             offset = message.offset()
             for place, item in enumerate(settled):
