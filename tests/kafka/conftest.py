@@ -14,7 +14,6 @@ from typing import TYPE_CHECKING
 import pytest
 
 from tests.interpreters import Python
-from tests.waiting import LIMIT_S
 
 if TYPE_CHECKING:
     from tests.kafka.broker import Broker
@@ -45,7 +44,7 @@ def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
     """Apache Kafka with one broker."""
     from tests.kafka.broker import started
 
-    with started(tmp_path_factory.mktemp("kafka"), kafka_jars(), session_s=LIMIT_S) as broker:
+    with started(tmp_path_factory.mktemp("kafka"), kafka_jars()) as broker:
         yield broker
 
 

@@ -13,7 +13,7 @@ from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream._table.statements import UPSERT_IF_CHANGED
 from flocktime.stream.redis import _checkpoints, _collector, _following, _lease, results
 from flocktime.stream.redis._scripts import RENEW, SAVE
-from tests.redis_streams.collecting import CHECKPOINT, PAST, RUNNING_COUNT, fill
+from tests.redis_streams.collecting import CHECKPOINT, PAST, RUNNING_COUNT, fill, set_constants
 from tests.waiting import LIMIT_S, until
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["sqlite"], indirect=True)]
@@ -28,6 +28,7 @@ def follow(client, database, monkeypatch):
     clock = SimpleNamespace(now=0)
     stop = threading.Event()
     execute = SQLite.execute
+    set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)  # A checkpoint would split the transaction.
     monkeypatch.setattr(pending, "ROWS_PER_STATEMENT", 1)
     monkeypatch.setattr(progress, "RETRY_S", 0)
     monkeypatch.setattr("flocktime.stream.redis._steps.time", SimpleNamespace(sleep=lambda _: stop.set()))

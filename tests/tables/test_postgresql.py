@@ -75,12 +75,12 @@ def test_a_pane_does_not_read_the_history_of_its_key(database):
 
 def test_a_role_needs_no_right_to_create_tables(database):
     """The error contains the statement and the privileges for an administrator."""
-    database.sql("CREATE ROLE collector LOGIN")
-    table = fs.Table(database.url.replace("postgres@", "collector@"), "results", run="test")
+    database.sql("CREATE ROLE restricted LOGIN")
+    table = fs.Table(database.url.replace("postgres@", "restricted@"), "results", run="test")
     with pytest.raises(psycopg.errors.InsufficientPrivilege) as refused:
         table.write(pane("a"))
     database.sql(refused.value.__notes__[0].partition(": ")[2])
-    database.sql("GRANT SELECT, INSERT, UPDATE, DELETE ON results TO collector")
+    database.sql("GRANT SELECT, INSERT, UPDATE, DELETE ON results TO restricted")
     table.write(pane("a"))
     assert database.keys() == ["a"]
 

@@ -74,6 +74,8 @@ class Relay:
         with self._counting:
             self.seen[kind] += 1
             fault = self._faults.get((kind, self.seen[kind]))
+        if fault is not None and fault.effect == MOVE:  # The leaders also move during an outage.
+            self._move(fault)
         if self._is_down(role):
             return None
         reply = _exchange(broker, request) if fault is None else self._apply(fault, broker, request)
@@ -95,16 +97,18 @@ class Relay:
         if fault.effect == OUTAGE:
             self._down_until[protocol.role_of(fault.kind)] = time.monotonic() + OUTAGE_S
             return None
-        if fault.effect == MOVE:
-            with self._moving:
-                if not self._closed.is_set():
-                    self._move_leaders()
         reply = _exchange(broker, request)
         if fault.effect == LOSE:
             return None
         if fault.effect == LATE:
             self._closed.wait(LATE_S)
         return reply
+
+    def _move(self, fault: Fault) -> None:
+        self.applied.add(fault)
+        with self._moving:
+            if not self._closed.is_set():
+                self._move_leaders()
 
     def _is_down(self, role: str) -> bool:
         return time.monotonic() < self._down_until.get(role, 0)

@@ -19,6 +19,13 @@ from tests.waiting import LIMIT_S
 pytestmark = pytest.mark.processes
 
 
+@pytest.fixture(scope="module")
+def broker(tmp_path_factory):
+    """The trials keep the machine busy, so their broker must not lose its partitions after a late heartbeat."""
+    with started(tmp_path_factory.mktemp("kafka"), kafka_jars(), session_s=LIMIT_S) as broker:
+        yield broker
+
+
 @pytest.fixture
 def scenario(request, campaign):
     """The test's scenario, if the options select it."""
