@@ -50,7 +50,7 @@ def _api_index() -> Iterator[str]:
         yield _module_summary(module)
         yield _table(("Name", "Summary"), ((_source_link(each.name, each.file), each.description) for each in entries))
         for entry in entries:
-            if entry.name in WITH_METHODS and entry.home == module:
+            if entry.name in WITH_METHODS and entry.home == module and entry.members:
                 yield f"### {entry.name}"
                 yield _table(("Method or property", "Summary"), _member_rows(entry))
 
