@@ -6,7 +6,7 @@ from collections import deque
 from concurrent.futures import Future
 from types import SimpleNamespace
 
-from confluent_kafka import OFFSET_INVALID, KafkaError
+from confluent_kafka import OFFSET_INVALID, KafkaError, KafkaException
 
 from flocktime.stream.kafka import results
 
@@ -14,20 +14,27 @@ START_MS = 1_772_366_400_000
 EARLIEST, LATEST = -2, -1
 
 
-def _answered(value):
+def answered(value):
     future = Future()
     future.set_result(value)
     return future
 
 
-def item(partition, offset=OFFSET_INVALID, ms=0, value=None, code=None):
+def failed(code):
+    """The answer of the admin client to a request that has failed."""
+    future = Future()
+    future.set_exception(KafkaException(KafkaError(code)))
+    return future
+
+
+def item(partition, offset=OFFSET_INVALID, ms=0, value=None, code=None, epoch=0):
     """A message, or an error among the messages."""
     return SimpleNamespace(
         partition=lambda: partition,
         offset=lambda: offset,
         timestamp=lambda: (2, ms),
         value=lambda: value,
-        leader_epoch=lambda: 0,
+        leader_epoch=lambda: epoch,
         error=lambda: None if code is None else KafkaError(code),
     )
 
@@ -37,6 +44,10 @@ class Cluster:
 
     Attributes:
         now: The simulated monotonic time, in seconds.
+        config: The settings that ``results`` passes to the client.
+        settings: The settings of the topic.
+        epoch: The leader epoch of new messages.
+        oldest: By partition, the oldest offset that retention has not deleted.
         commits: By partition, the group's offset and its metadata.
         hung: The partitions whose leader does not answer.
         fails: Receives the number of each request for offsets, and returns whether the connection breaks.
@@ -51,6 +62,10 @@ class Cluster:
         self.now = 0.0
         self.topic_id = "first"
         self.logs = [[] for _ in range(partitions)]
+        self.config = {"group.id": "group"}
+        self.settings = {}
+        self.epoch = 0
+        self.oldest = [0] * partitions
         self.commits = {}
         self.hung = set()
         self.fails = lambda _: False
@@ -74,27 +89,28 @@ class Cluster:
     def send(self, second, partition=0, **fields):
         ms = START_MS + round(1000 * second)
         log = self.logs[partition]
-        log.append(item(partition, len(log), ms, json.dumps({"at": ms, **fields}).encode()))
+        log.append(item(partition, len(log), ms, json.dumps({"at": ms, **fields}).encode(), epoch=self.epoch))
 
     def results(self, query, seconds=10, **options):
         """The results of a collector that stops after this many simulated seconds."""
         end = self.now + seconds
         stop = SimpleNamespace(is_set=lambda: self.now >= end)
-        return results(query, {"group.id": "group"}, "topic", stop=stop, **options)
+        return results(query, self.config, "topic", stop=stop, **options)
 
     # The methods of AdminClient.
 
     def describe_topics(self, *_, **__):
         partitions = [SimpleNamespace(id=number) for number in range(len(self.logs))]
-        return {"topic": _answered(SimpleNamespace(topic_id=self.topic_id, partitions=partitions))}
+        return {"topic": answered(SimpleNamespace(topic_id=self.topic_id, partitions=partitions))}
 
     def describe_configs(self, *_, **__):
-        return {"topic": _answered({})}
+        entries = {name: SimpleNamespace(value=value) for name, value in self.settings.items()}
+        return {"topic": answered(entries)}
 
     def describe_consumer_groups(self, *_, **__):
         partitions = [SimpleNamespace(topic="topic", partition=each) for each in [*self._positions, *self.of_others]]
         members = [SimpleNamespace(assignment=SimpleNamespace(topic_partitions=partitions))]
-        return {"group": _answered(SimpleNamespace(state=SimpleNamespace(name="STABLE"), members=members))}
+        return {"group": answered(SimpleNamespace(state=SimpleNamespace(name="STABLE"), members=members))}
 
     def list_offsets(self, request, request_timeout):
         self.requests += 1
@@ -105,16 +121,18 @@ class Cluster:
         answers = {}
         for each, spec in request.items():
             is_unanswered = is_broken or each.partition in self.hung
-            offset = OFFSET_INVALID if is_unanswered else self._offset(self.logs[each.partition], spec._value)
-            answers[each] = _answered(SimpleNamespace(offset=offset))
+            offset = OFFSET_INVALID if is_unanswered else self._offset(each.partition, spec._value)
+            answers[each] = answered(SimpleNamespace(offset=offset))
         return answers
 
-    def _offset(self, log, wanted):
+    def _offset(self, number, wanted):
+        log = self.logs[number]
+        oldest = self.oldest[number]
         if wanted == EARLIEST:
-            return 0
+            return oldest
         if wanted == LATEST:
             return len(log)
-        return next((message.offset() for message in log if message.timestamp()[1] >= wanted), -1)
+        return next((message.offset() for message in log[oldest:] if message.timestamp()[1] >= wanted), -1)
 
     # The methods of Consumer.
 
@@ -133,6 +151,9 @@ class Cluster:
     def incremental_assign(self, partitions):
         self._positions |= {each.partition: each.offset for each in partitions}
 
+    def assign(self, partitions):
+        self._positions = {each.partition: each.offset for each in partitions}
+
     def committed(self, partitions, _timeout):
         found = []
         for each in partitions:
@@ -146,7 +167,7 @@ class Cluster:
         self.commits |= {each.partition: (each.offset, each.metadata) for each in offsets}
 
     def position(self, partitions):
-        return [SimpleNamespace(offset=self._positions[each.partition]) for each in partitions]
+        return [SimpleNamespace(offset=self._positions.get(each.partition, OFFSET_INVALID)) for each in partitions]
 
     def get_watermark_offsets(self, *_, **__):
         return OFFSET_INVALID, OFFSET_INVALID
@@ -160,7 +181,10 @@ class Cluster:
         self.errors.clear()
         for number, position in self._positions.items():
             log = self.logs[number]
-            if position >= 0 and number not in self.hung and self._reported_ends.get(number) != len(log):
+            if 0 <= position < self.oldest[number]:
+                found.append(item(number, code=KafkaError._AUTO_OFFSET_RESET))
+                self._positions[number] = OFFSET_INVALID
+            elif position >= 0 and number not in self.hung and self._reported_ends.get(number) != len(log):
                 found += [*log[position:], item(number, len(log), code=KafkaError._PARTITION_EOF)]
                 self._positions[number] = self._reported_ends[number] = len(log)
         return found

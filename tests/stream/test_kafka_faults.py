@@ -2,10 +2,7 @@
 
 import json
 import logging
-import sqlite3
 import time
-from contextlib import closing
-from datetime import datetime
 from itertools import pairwise
 
 import pytest
@@ -14,58 +11,8 @@ from confluent_kafka import KafkaError, KafkaException
 import flocktime.stream as fs
 from flocktime.stream._table.progress import Progress
 from flocktime.stream.kafka import RecordsDeleted
-from tests.stream.kafka_cluster import START_MS, Cluster, item
-
-STREAM = fs.Stream(time="at", unit="ms", max_delay=2, max_lead=1)
-MINUTES = STREAM.window(fs.Tumbling(60)).agg(n=fs.count())
-both_sinks = pytest.mark.parametrize("sink", ["follow", "write"])
-
-
-class Collector:
-    """Runs queries on a cluster, and stores their results in one SQLite table."""
-
-    def __init__(self, cluster, file):
-        self.cluster = cluster
-        self.file = file
-
-    def run(self, query=MINUTES, sink="follow", **options):
-        source = self.cluster.results(query, **options)
-        with fs.Table(self.file, "results", run=source) as table:
-            if sink == "follow":
-                table.follow(source)
-            else:
-                for result in source:
-                    table.write(result)
-
-    def sql(self, statement):
-        with closing(sqlite3.connect(self.file)) as connection, connection:
-            return connection.execute(statement).fetchall()
-
-    def counts(self):
-        return [json.loads(value)["n"] for (value,) in self.sql("SELECT value FROM results ORDER BY window_start")]
-
-    def idle_since(self, moment_s):
-        """The partitions that were reported idle after a moment of the wall clock."""
-        rows = self.sql("SELECT partition, idle_until FROM flocktime_progress WHERE idle_until IS NOT NULL")
-        return {number for number, text in rows if datetime.fromisoformat(text).timestamp() + 2 >= moment_s}
-
-
-@pytest.fixture
-def cluster(monkeypatch, request):
-    """The wall clock follows the simulated time, and is long after all messages."""
-    found = Cluster(monkeypatch, partitions=getattr(request, "param", 1))
-    monkeypatch.setattr(time, "time", lambda: 1_800_000_000 + found.now)
-    return found
-
-
-@pytest.fixture
-def collector(cluster, tmp_path):
-    return Collector(cluster, tmp_path / "results.db")
-
-
-def send(cluster, seconds):
-    for second in seconds:
-        cluster.send(second)
+from tests.stream.kafka_cluster import START_MS, item
+from tests.stream.kafka_collector import STREAM, both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401
 
 
 @both_sinks
