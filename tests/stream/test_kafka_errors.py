@@ -139,15 +139,15 @@ def test_an_old_offset_shows_a_change_only_with_a_delay(cluster, collector, max_
 
 
 @both_sinks
-def test_unread_messages_were_deleted(cluster, collector, sink):
-    """The error contains the lost range and the command to continue, and the group's offset stays."""
+def test_unread_messages_were_deleted(cluster, collector, sink, caplog):
+    """The error contains the lost range and the command to continue. No warning suggests that the member continues."""
     send(cluster, range(50))
     collector.run(sink=sink)
     send(cluster, range(50, 100))
     cluster.oldest = [60]
     with pytest.raises(RecordsDeleted, match=r"offset 50, but has only the offsets from 60 to 100\. .* --to-earliest"):
         collector.run(sink=sink)
-    assert cluster.commits[0][0] == 50
+    assert (cluster.commits[0][0], caplog.text) == (50, "")
 
 
 def test_a_restored_database_needs_deleted_messages(cluster, collector, tmp_path):
