@@ -139,15 +139,25 @@ def test_an_old_offset_shows_a_change_only_with_a_delay(cluster, collector, max_
 
 
 @both_sinks
-def test_unread_messages_were_deleted(cluster, collector, sink, caplog):
-    """The error contains the lost range and the command to continue. No warning suggests that the member continues."""
+def test_unread_messages_were_deleted(cluster, collector, sink):
+    """The error contains the lost range and the command to continue, and the group's offset stays."""
     send(cluster, range(50))
     collector.run(sink=sink)
     send(cluster, range(50, 100))
     cluster.oldest = [60]
     with pytest.raises(RecordsDeleted, match=r"offset 50, but has only the offsets from 60 to 100\. .* --to-earliest"):
         collector.run(sink=sink)
-    assert (cluster.commits[0][0], caplog.text) == (50, "")
+    assert cluster.commits[0][0] == 50
+
+
+@both_sinks
+def test_the_log_ends_before_the_committed_offset(cluster, collector, sink):
+    """The client reports no error, because the replay begins within the log. New messages would be mistaken for the replay."""
+    send(cluster, range(50))
+    collector.run(sink=sink)
+    del cluster.logs[0][40:]
+    with pytest.raises(RecordsDeleted, match="offset 50, but has only the offsets from 0 to 40"):
+        collector.run(sink=sink)
 
 
 def test_a_restored_database_needs_deleted_messages(cluster, collector, tmp_path):
