@@ -96,11 +96,12 @@ class Proxy:
     Attributes:
         lose: The next request that contains these bytes is executed, but its connection closes instead of the reply.
         lost: The number of replies that were dropped.
+        target: The address to which new connections are forwarded. Open connections keep their server.
     """
 
     def __init__(self, target_port):
         self.lose, self.lost = None, 0
-        self._target, self._is_closed = ("127.0.0.1", target_port), False
+        self.target, self._is_closed = ("127.0.0.1", target_port), False
         self._listener = socket.create_server(("127.0.0.1", 0))
         self._listener.settimeout(0.05)
         self.port = self._listener.getsockname()[1]
@@ -122,7 +123,7 @@ class Proxy:
 
     def _forward_requests(self, client):
         doomed = threading.Event()
-        with client, suppress(OSError), socket.create_connection(self._target) as server:
+        with client, suppress(OSError), socket.create_connection(self.target) as server:
             replies = threading.Thread(target=self._forward_replies, args=[server, client, doomed], daemon=True)
             replies.start()
             with suppress(OSError):

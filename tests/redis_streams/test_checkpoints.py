@@ -172,6 +172,14 @@ def test_only_listed_classes_are_saved_and_loaded(client, collect, key):
     collect(query, classes=[type(key)]).reach(3)
 
 
+def test_a_method_is_not_saved_although_its_class_is_standard(client, collect):
+    """A pickle loads a method with ``getattr``. The collector raises instead of saving a checkpoint that it cannot load."""
+    fill(client, 1)
+    with pytest.raises(fs.InvalidState, match=r"attribute 'fromisoformat'.*convert that value"):
+        collect(count_by("a", parse=fs.first(lambda _: datetime.fromisoformat))).join()
+    assert not client.hexists(CHECKPOINT, "state")
+
+
 def test_standard_values_and_built_in_folds_need_no_list(client, collect):
     """Common standard types and the states of built-in folds survive a restart without ``classes``."""
     times = [datetime(2026, 3, 1, tzinfo=zone) for zone in (UTC, ZoneInfo("Europe/Berlin"))]

@@ -8,11 +8,13 @@ from itertools import count
 from random import Random
 
 import pytest
+import redis
 
 from flocktime import Clock
 from flocktime.stream.redis import Writer, _chain, _sender
 from flocktime.stream.redis._chain import Chain
 from tests.redis_streams.collecting import PATIENCE_S, stored_events
+from tests.redis_streams.server import connect
 from tests.waiting import until
 
 
@@ -128,6 +130,38 @@ def test_an_idle_writer_reports_the_exact_loss(client, caplog, monkeypatch, rese
     writer.flush(PATIENCE_S)
     assert [event["n"] for event in stored_events(client)] == [*survivors, 4]
     assert reported_losses(caplog) == [3]
+
+
+class OldBlockingPool(redis.BlockingConnectionPool):
+    """As in older versions of redis-py, ``disconnect`` takes no argument."""
+
+    def disconnect(self):
+        super().disconnect()
+
+
+@pytest.mark.parametrize(
+    "create_client",
+    [
+        connect,
+        lambda url: connect(url, single_connection_client=True),
+        lambda url: redis.Redis(connection_pool=OldBlockingPool.from_url(url, socket_timeout=10)),
+    ],
+    ids=["pool", "single connection", "old blocking pool"],
+)
+def test_an_idle_writer_follows_a_failover(client, proxy, start_server, caplog, monkeypatch, *, create_client):
+    """Its connection still leads to the former primary. The writer reconnects, and logs the loss but no failed check."""
+    monkeypatch.setattr(_sender, "CHECK_S", 0.01)
+    writer = Writer(create_client(proxy.url), "events", clock=Clock())
+    writer.push({"n": 1})
+    writer.flush(PATIENCE_S)
+    promoted = start_server()
+    proxy.target = ("127.0.0.1", promoted.port)
+    client.replicaof(*proxy.target)
+    until(lambda: reported_losses(caplog) == [1])
+    writer.push({"n": 2})
+    writer.flush(PATIENCE_S)
+    assert stored_events(promoted.client) == [{"n": 2}]
+    assert "cannot append to 'events', retrying: ReadOnlyError" not in caplog.text
 
 
 @pytest.mark.parametrize(("idle_s", "losses"), [(1, [1]), (86_400, [])])

@@ -6,6 +6,7 @@ import os
 import re
 import shlex
 import subprocess
+from contextlib import closing
 from uuid import uuid4
 
 import pytest
@@ -15,7 +16,8 @@ import redis.asyncio
 import flocktime.stream as fs
 from flocktime import Clock
 from flocktime.stream.redis import Writer, results, results_async
-from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, fill, stored_events
+from flocktime.stream.redis._scripts import CLAIM
+from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, fill, set_constants, stored_events
 from tests.redis_streams.server import connect
 from tests.waiting import until
 
@@ -42,6 +44,13 @@ def test_redis_6_is_refused_with_the_required_version(start_server, collect, pyt
         f"Writer(redis.from_url({old.url!r}, socket_timeout=5), 'events', clock=flocktime.Clock()).push({{}})"
     )
     assert "Redis 7 or newer" in python("-c", program, stderr=subprocess.PIPE).stderr.readline()
+
+
+def test_a_server_that_cannot_compile_the_shebang_is_too_old(collect, monkeypatch):
+    """The error asks for Redis 7. After an empty line, any server rejects the shebang as Redis 6 does."""
+    set_constants(monkeypatch.setattr, CLAIM=f"\n{CLAIM}")
+    with pytest.raises(redis.ResponseError, match=r"Error compiling script.*Redis 7 or newer"):
+        collect().join()
 
 
 @pytest.mark.parametrize("key", ["events", CHECKPOINT])
@@ -139,3 +148,30 @@ def test_a_bad_argument_is_named_before_the_loop_starts(client, argument, value)
     arguments = {"query": COUNT, "client": client, "stream": "events", "name": "test", "retention": None}
     with pytest.raises((TypeError, ValueError), match=argument):
         results(**{**arguments, argument: value})
+
+
+def test_a_query_with_its_own_arrival_is_refused(client):
+    """Redis takes the arrival from the entry's id, so it would ignore the query's column."""
+    query = fs.Stream(time="at", arrival="received", unit="s", max_delay=1).window(fs.Tumbling(60)).agg(n=fs.count())
+    with pytest.raises(ValueError, match=r"arrival must not be set.*entry's id"):
+        results(query, client, "events", name="test", retention=None)
+
+
+def test_a_writer_refuses_a_function_as_its_clock(client):
+    """The constructor raises, so the mistake does not wait for the first ``push``."""
+    with pytest.raises(TypeError, match=r"clock must be a Clock, such as instrument\(\)"):
+        Writer(client, "events", clock=Clock().now)
+
+
+def test_a_synchronous_loop_refuses_an_awaitable_from_aside(client, collect):
+    """The error recommends ``results_async``, and the next collector still receives the bad entry."""
+
+    async def store():
+        pass
+
+    client.xadd("events", {"json": "{"})
+    with closing(store()) as coroutine, pytest.raises(TypeError, match="awaitable: use results_async"):
+        collect(aside=lambda _: coroutine).join()
+    successor = collect()
+    successor.until(lambda: successor.asides)
+    assert [aside.reason for aside in successor.asides] == ["bad"]

@@ -1,5 +1,6 @@
 """The paths and files of SQLite. On Windows, ``tmp_path`` has a drive letter, and an open file cannot be removed."""
 
+import sqlite3
 import sys
 from pathlib import Path
 
@@ -32,6 +33,13 @@ def test_the_file_can_be_removed_after_close(tmp_path):
     table.close()
     path.unlink()
     assert list(tmp_path.iterdir()) == []
+
+
+def test_a_journal_that_cannot_be_created_fails_in_the_constructor(tmp_path):
+    """Only a busy file postpones the switch to WAL mode. Here, a directory has the journal's name."""
+    (tmp_path / "results.db-journal").mkdir()
+    with pytest.raises(sqlite3.OperationalError, match="unable to open"):
+        fs.Table(tmp_path / "results.db", "results")
 
 
 def test_a_signal_handler_can_interrupt_close(tmp_path):

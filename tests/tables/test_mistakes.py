@@ -1,6 +1,7 @@
 """``Table`` refuses what would lose rows, and then changes nothing."""
 
 import sqlite3
+import sys
 import traceback
 from datetime import timedelta
 from pathlib import Path
@@ -52,6 +53,7 @@ def test_wrong_calls_change_nothing(database):
         (TypeError, "two datetimes", lambda: batch.replace([], between=START)),
         (TypeError, "like the start of a window", lambda: batch.replace([pane("b")], between=(0, 9))),
         (TypeError, "cannot store generator", lambda: batch.replace([pane("b", n=(each for each in "a"))])),
+        (TypeError, "path or a postgresql:// URL, not Connection", lambda: fs.Table(database.connection, "results")),
         (ValueError, "later end", lambda: batch.replace([], between=(START, START - day))),
         (ValueError, "finite", lambda: batch.replace([], between=(0, float("inf")))),
         (ValueError, "not between", lambda: batch.replace([pane("b")], between=(START - day, START))),
@@ -113,6 +115,13 @@ def test_an_unknown_option_is_named(option):
     pytest.importorskip("psycopg")
     with pytest.raises(ValueError, match=f"remove the option '{option}'"):
         fs.Table(f"postgresql://user:secret@/shop?host=/nowhere&{option}=x", "results")
+
+
+def test_a_missing_driver_is_reported_with_the_command_that_installs_it(monkeypatch):
+    """psycopg is optional, so a user of SQLite can lack it."""
+    monkeypatch.setitem(sys.modules, "psycopg", None)
+    with pytest.raises(ImportError, match=r"pip install 'psycopg\[binary\]'"):
+        fs.Table("postgresql:///shop?host=/nowhere", "results")
 
 
 def test_wrong_times_in_between_are_shown():

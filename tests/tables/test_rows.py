@@ -129,6 +129,14 @@ def test_an_expired_session_is_kept(database):
     assert database.rows() == [(None, {"times": [9, 13]}), (None, {"times": [10]})]
 
 
+def test_a_result_without_panes_changes_nothing(database):
+    """Your own loop can pass each result to ``write``, even an empty list."""
+    table = database.table()
+    for result in [], pane("a"), [], (0, []):
+        table.write(result)
+    assert database.keys() == ["a"]
+
+
 def test_collectors_can_start_at_once(database):
     """Only one of them creates the table, and each partition has its own row."""
     with ThreadPoolExecutor(6) as pool:
