@@ -31,3 +31,5 @@ s/Reader\(query, \{\}, "topic", None, (.*), limits=Limits\(\)\)/Reader(Plan(quer
 s/_Work\(0, Partition\(query, dict\)/Work(Partition(query, dict)._windows/
 s/partition = work\.partition/partition = work.run/
 s/work\.outbox \+= partition\.silent\(/work.outbox += partition.early_panes(/
+# The private module _core has a further name.
+s/\*\("FlockMember", "FlockSource", "simulate"\),/&"IS_DEBUG_BUILD",/
