@@ -27,6 +27,10 @@ CASES = {
         Facts(in_group=0, in_database=50, is_other_topic=True, has_rows=False),
         Choice.SOURCE,
     ),
+    "a rewind on a copy with the same offsets": (
+        Facts(in_group=0, in_database=50, is_other_topic=True, keeps_offsets=True),
+        Choice.SOURCE,
+    ),
     "a copy with the same offsets": (Facts(in_group=50, in_database=50, is_other_topic=True), Choice.SOURCE),
     "a backup from before the move": (
         Facts(in_group=90, is_marked=True, in_database=50, is_other_topic=True),

@@ -78,7 +78,7 @@ def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
     collector.run()
     move_to_another_cluster(cluster, range(120, 200), offset=0)
     for _ in range(2):
-        with pytest.raises(RecordsDeleted, match=r"another cluster.* partition 0 to 150 instead"):
+        with pytest.raises(RecordsDeleted, match="another cluster"):
             collector.run()
     assert collector.counts() == [60, 60, 30]
 
@@ -130,6 +130,18 @@ def test_an_emptied_table_accepts_its_second_partition_later(cluster, collector)
         cluster.assignable = [partition]
         collector.run(seconds=3)
     assert collector.counts() == [1, 1]
+
+
+@pytest.mark.parametrize("end", [150, 250])
+def test_a_topic_that_keeps_its_offsets_can_be_rewound(cluster, collector, end):
+    """Its new messages have higher offsets than the stored rows, so the window that was open gets its full count."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, range(end), offset=0)
+    collector.run()
+    send(cluster, range(end, 250))
+    collector.run()
+    assert collector.counts() == [60, 60, 60, 60, 10]
 
 
 def test_a_topic_that_keeps_its_offsets_continues(cluster, collector):

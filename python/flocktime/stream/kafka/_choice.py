@@ -51,6 +51,9 @@ class Facts:
     is_other_topic: bool = False
     #: Whether the result table contains any row. If ``is_other_topic`` is true, only the rows of this partition count.
     has_rows: bool = True
+    #: Whether the other topic keeps the offsets: all its messages after the stored log clock are at or after the database's
+    #: offset.
+    keeps_offsets: bool = False
 
 
 def choose(facts: Facts) -> Choice:
@@ -74,7 +77,7 @@ def _after_a_move(facts: Facts, in_group: int) -> Choice:
     # The database's offset belongs to another topic with the same name. A result overwrites a row only if the result's revision
     # is at least the row's revision, and revisions are derived from offsets. So if the new topic resumed at a lower offset than
     # the old topic had reached, the old rows could block the new results.
-    if facts.is_other_topic and in_group < in_database and facts.has_rows:
+    if facts.is_other_topic and in_group < in_database and facts.has_rows and not facts.keeps_offsets:
         return Choice.OTHER_TOPIC
     # If the table has rows but the database has no offset, the user is switching from a loop with ``Table.write`` to
     # ``follow``. That loop has stored the earlier results, so no rows are missing.
