@@ -122,10 +122,9 @@ def query_of(program):
 
 
 def test_the_query_is_the_same_text_on_redis_and_kafka():
-    """It includes the filter and the corrections. Only its line breaks may differ."""
+    """It includes the filter and the corrections."""
     query = query_of(source(GUIDE, "# collector.py\n"))
-    on_kafka = query_of(source("guide/kafka.md", "# kafka_collector.py\n"))
-    assert ast.dump(ast.parse(query)) == ast.dump(ast.parse(on_kafka))
+    assert query == query_of(source("guide/kafka.md", "# kafka_collector.py\n"))
     assert ".filter(" in query
     assert "lateness=300, late=fs.Every(1)" in query
 

@@ -20,7 +20,7 @@ class Mark(NamedTuple):
 
 
 class Needs(NamedTuple):
-    """What a restart needs from the log. The attributes are those of ``OffsetMetadata``."""
+    """What a restart needs from the log. ``OffsetMetadata`` describes the attributes."""
 
     first_needed: int
     before_ms: int
