@@ -14,9 +14,10 @@ from pathlib import Path
 from typing import Any
 
 import pytest
+from confluent_kafka import ConsumerGroupTopicPartitions, TopicPartition
 
 import flocktime.stream as fs
-from flocktime.stream.kafka import results
+from flocktime.stream.kafka import RecordsDeleted, results
 from tests.kafka.broker import Broker, Event, until
 from tests.kafka.jobs import HOUR, now
 
@@ -80,6 +81,19 @@ class Followed:
     def committed(self) -> int:
         return self.broker.positions(self.name, self.name)[0]
 
+    def recreate(self, events: list[Event]) -> None:
+        """Replace the topic with a topic that contains these events, and set the group's offsets to its start."""
+        self.broker.delete(self.name)
+        self.broker.create(self.name, 2)
+        self.broker.send(self.name, events)
+        starts = ConsumerGroupTopicPartitions(self.name, [TopicPartition(self.name, number, 0) for number in (0, 1)])
+
+        def reset() -> bool:
+            self.broker.admin.alter_consumer_group_offsets([starts])[self.name].result()
+            return self.broker.positions(self.name, self.name) == [0, 0]
+
+        until(reset)
+
 
 @pytest.fixture
 def topic(
@@ -118,6 +132,20 @@ def test_a_deleted_group_resumes_from_the_table(broker: Broker, topic: Followed)
     with topic.running() as wait:
         wait(lambda: topic.counts() == truth(events) and topic.committed() == 200)
     assert topic.progress("records") == 200
+
+
+def test_a_recreated_topic_may_contain_only_later_windows(broker: Broker, topic: Followed) -> None:
+    """The new topic has lower offsets. The table is refused if an old row would hide a result, and continues otherwise."""
+    events = skewed_log(200)
+    broker.send(topic.name, events[:110])
+    with topic.running() as wait:
+        wait(lambda: topic.committed() == 110 and topic.counts() == truth(events[:110]))
+    topic.recreate(events[110:])
+    with pytest.raises(RecordsDeleted, match="was deleted and made again"), topic.running() as wait:
+        wait(lambda: topic.committed() == 90)
+    topic.recreate(events[130:])
+    with topic.running() as wait:
+        wait(lambda: topic.counts() == truth(events[:110] + events[130:]))
 
 
 def test_max_timestamps_repairs_rows_and_progress(broker: Broker, topic: Followed) -> None:

@@ -122,7 +122,9 @@ class Cluster:
         for each, spec in request.items():
             is_unanswered = is_broken or each.partition in self.hung
             offset = OFFSET_INVALID if is_unanswered else self._offset(each.partition, spec._value)
-            answers[each] = answered(SimpleNamespace(offset=offset))
+            has_timestamp = spec._value >= 0 and offset >= 0
+            timestamp = self.logs[each.partition][offset].timestamp()[1] if has_timestamp else -1
+            answers[each] = answered(SimpleNamespace(offset=offset, timestamp=timestamp))
         return answers
 
     def _offset(self, number, wanted):

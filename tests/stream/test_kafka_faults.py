@@ -83,6 +83,49 @@ def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
     assert collector.counts() == [60, 60, 30]
 
 
+@pytest.mark.parametrize(
+    ("window", "lateness", "first_accepted"),
+    [
+        (fs.Tumbling(60), 0, 182),
+        (fs.Tumbling(60), 30, 212),
+        (fs.Sliding(120, every=60), 0, 242),
+        (fs.Session(20), 0, 171),
+    ],
+)
+def test_a_recreated_topic_with_only_later_windows_continues(
+    cluster, collector, window, lateness, first_accepted, caplog
+):
+    """The table is refused exactly if the window of an old row would accept the new topic's first message."""
+    query = STREAM.window(window, lateness=lateness).agg(n=fs.count())
+    send(cluster, range(150))
+    collector.run(query)
+    before = collector.counts()
+    move_to_another_cluster(cluster, [first_accepted - 0.001], offset=0)
+    with pytest.raises(RecordsDeleted, match="another cluster"):
+        collector.run(query)
+    move_to_another_cluster(cluster, range(first_accepted, first_accepted + 10), offset=0)
+    collector.run(query)
+    assert collector.counts()[: len(before)] == before
+    assert set(collector.counts()[len(before) :]) == {10}
+    assert "the windows that were still open at 2026-03-01 12:02:27" in caplog.text
+
+
+def test_a_recreated_topic_that_is_still_empty(cluster, collector, monkeypatch, caplog):
+    """The table is refused until the windows of its rows have ended. A warning covers old messages that are copied later."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, [], offset=0)
+    monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + 181)
+    with pytest.raises(RecordsDeleted, match="another cluster"):
+        collector.run()
+    monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + 182)
+    collector.run()
+    assert "If you copy earlier messages to the new topic" in caplog.text
+    send(cluster, range(190, 250))
+    collector.run()
+    assert collector.counts() == [60, 60, 30, 50]
+
+
 def test_an_offset_beyond_a_shorter_copy_does_not_hide_the_move(cluster, collector):
     """The first error advises a reset to the earliest offset. The table is still refused after that reset."""
     send(cluster, range(150))

@@ -31,7 +31,7 @@ class Choice(Enum):
     #: that rows may be missing.
     SOURCE_AFTER_GAP = auto()
     #: The table's rows are from another topic that had the same name. Row revisions are derived from offsets, so the old rows
-    #: could have greater revisions than the new results, and block them. Raise ``RecordsDeleted``.
+    #: could have greater revisions than the new results, and hide them. Raise ``RecordsDeleted``.
     OTHER_TOPIC = auto()
 
 
@@ -49,11 +49,10 @@ class Facts:
     in_database: int | None = None
     #: Whether the database's offset belongs to a topic with another id.
     is_other_topic: bool = False
-    #: Whether the result table contains any row. If ``is_other_topic`` is true, only the rows of this partition count.
+    #: Whether the result table contains any row.
     has_rows: bool = True
-    #: Whether the other topic keeps the offsets: all its messages after the stored log clock are at or after the database's
-    #: offset.
-    keeps_offsets: bool = False
+    #: Whether a row from the other topic could hide a result of this topic. ``_other_topic.py`` explains when that happens.
+    may_hide_results: bool = True
 
 
 def choose(facts: Facts) -> Choice:
@@ -74,10 +73,7 @@ def choose(facts: Facts) -> Choice:
 def _after_a_move(facts: Facts, in_group: int) -> Choice:
     """Decide where to resume if the group's offset is unmarked, which means that an operator or a loop has set it."""
     in_database = facts.in_database or 0
-    # The database's offset belongs to another topic with the same name. A result overwrites a row only if the result's revision
-    # is at least the row's revision, and revisions are derived from offsets. So if the new topic resumed at a lower offset than
-    # the old topic had reached, the old rows could block the new results.
-    if facts.is_other_topic and in_group < in_database and facts.has_rows and not facts.keeps_offsets:
+    if facts.is_other_topic and in_group < in_database and facts.has_rows and facts.may_hide_results:
         return Choice.OTHER_TOPIC
     # If the table has rows but the database has no offset, the user is switching from a loop with ``Table.write`` to
     # ``follow``. That loop has stored the earlier results, so no rows are missing.

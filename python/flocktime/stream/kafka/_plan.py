@@ -29,7 +29,7 @@ class Plan:
         if isinstance(query.windowed.window, Session):
             self._run_class = SessionRun
             self._resumer_class = SessionResumer
-        self._timing = self.run(0, Start(0, is_whole=True)).feed.timing
+        self.timing = self.run(0, Start(0, is_whole=True)).feed.timing
 
     def run(self, number: int, start: Start) -> PartitionRun:
         """Create the ``PartitionRun`` for the partition with this number."""
@@ -37,4 +37,4 @@ class Plan:
         return self._run_class(self.query, self._decode, self._records, start, number=number, limits=limits)
 
     def resumer(self, group: Group) -> Resumer:
-        return self._resumer_class(group, self._timing, self.limits)
+        return self._resumer_class(group, self.timing, self.limits)
