@@ -134,8 +134,8 @@ def test_a_deleted_group_resumes_from_the_table(broker: Broker, topic: Followed)
     assert topic.progress("records") == 200
 
 
-def test_a_recreated_topic_may_contain_only_later_windows(broker: Broker, topic: Followed) -> None:
-    """The new topic has lower offsets. The table is refused if an old row would hide a result, and continues otherwise."""
+def test_a_copy_with_lower_offsets(broker: Broker, topic: Followed) -> None:
+    """The table is refused if the copy lacks messages of an open row, and otherwise continues with exact rows."""
     events = skewed_log(200)
     broker.send(topic.name, events[:110])
     with topic.running() as wait:
@@ -143,9 +143,9 @@ def test_a_recreated_topic_may_contain_only_later_windows(broker: Broker, topic:
     topic.recreate(events[110:])
     with pytest.raises(RecordsDeleted, match="was deleted and made again"), topic.running() as wait:
         wait(lambda: topic.committed() == 90)
-    topic.recreate(events[130:])
+    topic.recreate(events[70:])
     with topic.running() as wait:
-        wait(lambda: topic.counts() == truth(events[:110] + events[130:]))
+        wait(lambda: topic.counts() == truth(events))
 
 
 def test_max_timestamps_repairs_rows_and_progress(broker: Broker, topic: Followed) -> None:

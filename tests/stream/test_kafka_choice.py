@@ -27,8 +27,8 @@ CASES = {
         Facts(in_group=0, in_database=50, is_other_topic=True, has_rows=False),
         Choice.SOURCE,
     ),
-    "a rewind on a copy with the same offsets, or on a topic with only later windows": (
-        Facts(in_group=0, in_database=50, is_other_topic=True, may_hide_results=False),
+    "a copy that contains the open windows, or a topic with only later windows": (
+        Facts(in_group=0, in_database=50, is_other_topic=True, splits_an_open_row=False),
         Choice.SOURCE,
     ),
     "a copy with the same offsets": (Facts(in_group=50, in_database=50, is_other_topic=True), Choice.SOURCE),

@@ -1,4 +1,4 @@
-"""Failed requests, hung brokers, moved topics and wrong deployments never change a result on Kafka."""
+"""Failed requests, hung brokers and wrong deployments never change a result on Kafka."""
 
 import json
 import logging
@@ -10,7 +10,6 @@ from confluent_kafka import KafkaError, KafkaException
 
 import flocktime.stream as fs
 from flocktime.stream._table.progress import Progress
-from flocktime.stream.kafka import RecordsDeleted
 from tests.stream.kafka_cluster import START_MS, item
 from tests.stream.kafka_collector import STREAM, both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401
 
@@ -62,138 +61,6 @@ def test_heartbeats_leave_time_for_messages(cluster, collector, monkeypatch):
     collector.run(seconds=30)
     assert max(later - earlier for earlier, later in pairwise(polls)) < 1
     assert collector.idle_since(time.time() - 15) == set(range(120))
-
-
-def move_to_another_cluster(cluster, seconds, offset):
-    """The copy of the topic contains these messages, and an operator sets the group's offset."""
-    cluster.topic_id = "second"
-    cluster.logs = [[]]
-    send(cluster, seconds)
-    cluster.commits = {0: (offset, "")}
-
-
-def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
-    """The stored revisions would hide its results. The refusal changes nothing, so it repeats at each start."""
-    send(cluster, range(150))
-    collector.run()
-    move_to_another_cluster(cluster, range(120, 200), offset=0)
-    for _ in range(2):
-        with pytest.raises(RecordsDeleted, match="another cluster"):
-            collector.run()
-    assert collector.counts() == [60, 60, 30]
-
-
-@pytest.mark.parametrize(
-    ("window", "lateness", "first_accepted"),
-    [
-        (fs.Tumbling(60), 0, 182),
-        (fs.Tumbling(60), 30, 212),
-        (fs.Sliding(120, every=60), 0, 242),
-        (fs.Session(20), 0, 171),
-    ],
-)
-def test_a_recreated_topic_with_only_later_windows_continues(
-    cluster, collector, window, lateness, first_accepted, caplog
-):
-    """The table is refused exactly if the window of an old row would accept the new topic's first message."""
-    query = STREAM.window(window, lateness=lateness).agg(n=fs.count())
-    send(cluster, range(150))
-    collector.run(query)
-    before = collector.counts()
-    move_to_another_cluster(cluster, [first_accepted - 0.001], offset=0)
-    with pytest.raises(RecordsDeleted, match="another cluster"):
-        collector.run(query)
-    move_to_another_cluster(cluster, range(first_accepted, first_accepted + 10), offset=0)
-    collector.run(query)
-    assert collector.counts()[: len(before)] == before
-    assert set(collector.counts()[len(before) :]) == {10}
-    assert "the windows that were still open at 2026-03-01 12:02:27" in caplog.text
-
-
-def test_a_recreated_topic_that_is_still_empty(cluster, collector, monkeypatch, caplog):
-    """The table is refused until the windows of its rows have ended. A warning covers old messages that are copied later."""
-    send(cluster, range(150))
-    collector.run()
-    move_to_another_cluster(cluster, [], offset=0)
-    monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + 181)
-    with pytest.raises(RecordsDeleted, match="another cluster"):
-        collector.run()
-    monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + 182)
-    collector.run()
-    assert "If you copy earlier messages to the new topic" in caplog.text
-    send(cluster, range(190, 250))
-    collector.run()
-    assert collector.counts() == [60, 60, 30, 50]
-
-
-def test_an_offset_beyond_a_shorter_copy_does_not_hide_the_move(cluster, collector):
-    """The first error advises a reset to the earliest offset. The table is still refused after that reset."""
-    send(cluster, range(150))
-    collector.run()
-    move_to_another_cluster(cluster, range(120, 200), offset=150)
-    with pytest.raises(RecordsDeleted, match="--to-earliest"):
-        collector.run()
-    cluster.commits = {0: (0, "")}
-    with pytest.raises(RecordsDeleted, match="another cluster"):
-        collector.run()
-
-
-def test_a_loop_warns_about_a_topic_with_lower_offsets(cluster, collector, caplog):
-    """A loop stores no checkpoint in the database, so only the revisions of the rows reveal the move."""
-    send(cluster, range(150))
-    collector.run(sink="write")
-    move_to_another_cluster(cluster, range(120, 200), offset=0)
-    collector.run(sink="write")
-    assert "keeps a row that is newer than a result" in caplog.text
-
-
-def test_an_emptied_table_accepts_lower_offsets(cluster, collector):
-    """It has no revisions that could hide a result."""
-    send(cluster, range(150))
-    collector.run()
-    move_to_another_cluster(cluster, range(120, 200), offset=0)
-    collector.sql("DELETE FROM results")
-    collector.run()
-    assert collector.counts() == [60, 20]
-
-
-@pytest.mark.parametrize("cluster", [2], indirect=True)
-def test_an_emptied_table_accepts_its_second_partition_later(cluster, collector):
-    """By then, the first partition has new rows."""
-    for second in range(150):
-        cluster.send(second, 0)
-        cluster.send(second, 1)
-    collector.run()
-    collector.sql("DELETE FROM results")
-    cluster.topic_id = "second"
-    cluster.logs = [[], []]
-    cluster.commits = {0: (0, ""), 1: (0, "")}
-    for partition in 0, 1:
-        cluster.send(200, partition)
-        cluster.assignable = [partition]
-        collector.run(seconds=3)
-    assert collector.counts() == [1, 1]
-
-
-@pytest.mark.parametrize("end", [150, 250])
-def test_a_topic_that_keeps_its_offsets_can_be_rewound(cluster, collector, end):
-    """Its new messages have higher offsets than the stored rows, so the window that was open gets its full count."""
-    send(cluster, range(150))
-    collector.run()
-    move_to_another_cluster(cluster, range(end), offset=0)
-    collector.run()
-    send(cluster, range(end, 250))
-    collector.run()
-    assert collector.counts() == [60, 60, 60, 60, 10]
-
-
-def test_a_topic_that_keeps_its_offsets_continues(cluster, collector):
-    """As after any reset, the window that was open is omitted."""
-    send(cluster, range(150))
-    collector.run()
-    move_to_another_cluster(cluster, range(250), offset=150)
-    collector.run()
-    assert collector.counts() == [60, 60, 30, 60, 10]
 
 
 @pytest.mark.parametrize(

@@ -51,8 +51,8 @@ class Facts:
     is_other_topic: bool = False
     #: Whether the result table contains any row.
     has_rows: bool = True
-    #: Whether a row from the other topic could hide a result of this topic. ``_other_topic.py`` explains when that happens.
-    may_hide_results: bool = True
+    #: Whether an open row needs messages of both topics, and would hide the new results. See ``_other_topic.py``.
+    splits_an_open_row: bool = True
 
 
 def choose(facts: Facts) -> Choice:
@@ -73,7 +73,7 @@ def choose(facts: Facts) -> Choice:
 def _after_a_move(facts: Facts, in_group: int) -> Choice:
     """Decide where to resume if the group's offset is unmarked, which means that an operator or a loop has set it."""
     in_database = facts.in_database or 0
-    if facts.is_other_topic and in_group < in_database and facts.has_rows and facts.may_hide_results:
+    if facts.is_other_topic and in_group < in_database and facts.has_rows and facts.splits_an_open_row:
         return Choice.OTHER_TOPIC
     # If the table has rows but the database has no offset, the user is switching from a loop with ``Table.write`` to
     # ``follow``. That loop has stored the earlier results, so no rows are missing.

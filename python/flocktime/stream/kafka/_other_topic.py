@@ -1,7 +1,8 @@
-"""Decides whether ``Table.follow`` can keep its table after the topic was recreated or copied.
+"""``OtherTopic``: lets ``Table.follow`` keep its table after the topic was recreated or copied.
 
 A result replaces a row only if the result's revision is at least the row's revision, and revisions are derived from offsets. If
-the new topic has lower offsets than the old topic, an old row therefore *hides* the new results of its window.
+the new topic has lower offsets than the old topic, an old row therefore *hides* the new results of its window. That is harmless
+for a final row. Any other row must be demoted, which is safe only if the new topic contains all messages of the row's window.
 """
 
 from __future__ import annotations
@@ -15,33 +16,47 @@ from flocktime.stream.kafka._timing import Timing
 from flocktime.stream.kafka._topic import Topic
 
 
-def may_hide_results(
-    topic: Topic, number: int, in_database: CommittedOffset, progress: Progress, timing: Timing
-) -> bool:
-    """Whether a row of this partition could hide a result of the new topic. ``in_database`` is the old topic's offset."""
-    if _keeps_offsets(topic, number, in_database):
-        return False
-    first_ms = topic.first_timestamp(number)
-    if first_ms is None:
-        # The partition is empty. Its first message will be recent, unless someone copies earlier messages to it.
-        first_ms = int(time.time() * 1000)
-    # A window accepts records until ``wait_ms`` after its end, and the log clock never falls below the first timestamp.
-    if progress.has_rows_after(timing.moment(first_ms - timing.wait_ms)):
-        return True
-    logger("flocktime.stream").warning(
-        "%s[%d] was made again, so the windows that were still open at %s can be incomplete. If you copy earlier messages to "
-        "the new topic, store its results in a new table, because the existing rows would hide them",
-        topic.name,
-        number,
-        progress.end_of_results(),
-    )
-    return False
+class OtherTopic:
+    """Compares one partition of the new topic with that partition's rows. ``old`` is the stored offset of the old topic."""
 
+    def __init__(self, topic: Topic, number: int, old: CommittedOffset, progress: Progress, timing: Timing) -> None:
+        assert old.metadata is not None
+        self._topic = topic
+        self._number = number
+        self._old_offset = old.offset
+        self._old_clock_ms = old.metadata.clock
+        self._progress = progress
+        self._timing = timing
+        _, oldest_ms = self._first_message(since_ms=0)
+        #: The new topic contains all messages of the windows that start at this moment or later.
+        self._whole_from = timing.moment(oldest_ms + timing.lead_ms)
 
-def _keeps_offsets(topic: Topic, number: int, in_database: CommittedOffset) -> bool:
-    """Whether the messages that are new to the table begin at or after the old topic's offset."""
-    assert in_database.metadata is not None
-    first_new = topic.offsets_at({number: in_database.metadata.clock + 1})[number]
-    if first_new < 0:  # No such message exists yet, so it will get the end offset.
-        _, first_new = topic.ranges([number])[number]
-    return first_new >= in_database.offset
+    def splits_an_open_row(self) -> bool:
+        """Whether an open row needs messages of both topics. Neither that row nor a new result would then be complete."""
+        new_offset, new_ms = self._first_message(since_ms=self._old_clock_ms + 1)
+        if new_offset >= self._old_offset:
+            return False  # The messages that are new to the table have greater offsets, so no row hides their results.
+        closed_until = self._timing.moment(new_ms - self._timing.delay_ms)
+        return self._progress.has_row(starts_before=self._whole_from, ends_after=closed_until)
+
+    def take_over(self) -> None:
+        """Make the next transaction demote the rows that can still change, and that the new topic can compute again."""
+        final_until = self._timing.moment(self._old_clock_ms - self._timing.wait_ms)
+        self._progress.demote_own(starts_from=self._whole_from, ends_after=final_until)
+        logger("flocktime.stream").warning(
+            "%s[%d] was made again, or is a copy. Windows that still accepted records at %s can be incomplete, unless the new "
+            "topic already contains all their messages. To compute earlier windows again, use a new table",
+            self._topic.name,
+            self._number,
+            self._progress.end_of_results(),
+        )
+
+    def _first_message(self, since_ms: int) -> tuple[int, int]:
+        """Return the offset and the timestamp of the first message since this time.
+
+        If there is none yet, describe the partition's next message instead, as if it arrived now.
+        """
+        if found := self._topic.first_message(self._number, since_ms):
+            return found
+        _, end = self._topic.ranges([self._number])[self._number]
+        return end, max(since_ms, int(time.time() * 1000))
