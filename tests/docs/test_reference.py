@@ -24,6 +24,7 @@ def page(name: str) -> str:
 
 def test_generated_pages_are_up_to_date() -> None:
     """They change with the metrics, the public names, the methods of the main classes, and their summaries."""
+    pytest.importorskip("grpc")  # The child imports all public modules, and grpcio has no free-threaded wheels.
     program = "import json; from tools.manual import reference; print(json.dumps(reference.pages()))"
     printed = run_python("-c", program, text=False, env=environment(FLOCKTIME_PURE="1")).stdout
     stale = [name for name, text in json.loads(printed).items() if page(name) != text]
