@@ -40,14 +40,14 @@ def test_a_topic_with_lower_offsets_is_refused(cluster, collector):
 @pytest.mark.parametrize(
     ("window", "lateness", "first_accepted"),
     [
-        (fs.Tumbling(60), 0, 182),
-        (fs.Tumbling(60), 300, 182),
-        (fs.Sliding(120, every=60), 0, 242),
-        (fs.Session(20), 0, 171),
+        (fs.Tumbling(60), 0, 180),
+        (fs.Tumbling(60), 300, 180),
+        (fs.Sliding(120, every=60), 0, 240),
+        (fs.Session(20), 0, 169),
     ],
 )
 def test_a_recreated_topic_with_only_later_windows(cluster, collector, window, lateness, first_accepted, unit, caplog):
-    """The table is refused if an old row is still open at the new topic's first message, and continues otherwise."""
+    """The table is refused if the window of an old row ends after the new topic's first message, and continues otherwise."""
     stream = fs.Stream(time=TIMES[unit], unit=unit, max_delay=2, max_lead=1)
     query = stream.window(window, lateness=lateness).agg(n=fs.count())
     send(cluster, range(150))
@@ -108,20 +108,54 @@ def test_a_copy_never_overwrites_a_row_with_a_part_of_its_window(cluster, collec
     assert collector.counts() == [60, 60, 50]
 
 
-def test_a_recreated_topic_that_is_still_empty(cluster, collector, monkeypatch, caplog):
-    """The table is refused until the windows of its rows have ended. A warning covers old messages that are copied later."""
+def test_a_mirror_that_has_lost_messages_overwrites_no_row(cluster, collector, caplog):
+    """After a failover, the table may be the only place that still counts those messages."""
+    query = STREAM.window(fs.Tumbling(60), lateness=300).agg(n=fs.count())
+    send(cluster, range(290))
+    collector.run(query)
+    move_to_another_cluster(cluster, [*range(50, 130), *range(300, 310)], offset=0)
+    collector.run(query)
+    assert collector.counts() == [60, 60, 60, 60, 50, 10]
+    assert "can stay incomplete" in caplog.text
+
+
+def test_final_rows_keep_their_values(cluster, collector):
+    """The copy lacks some of their messages, as after compaction."""
+    send(cluster, range(270))
+    collector.run()
+    move_to_another_cluster(cluster, [*range(0, 200, 2), *range(200, 300)], offset=0)
+    collector.run()
+    assert collector.counts() == [60, 60, 60, 60, 60]
+
+
+@pytest.mark.parametrize("cluster", [2], indirect=True)
+def test_a_whole_partition_does_not_demote_the_rows_of_another(cluster, collector):
+    """The copy of partition 1 has only the second half of a window that still accepts records."""
+    query = STREAM.window(fs.Tumbling(60), lateness=300).agg(n=fs.count())
+    for second in range(240):
+        cluster.send(second, 0)
+        cluster.send(second, 1)
+    collector.run(query)
+    cluster.topic_id = "second"
+    cluster.logs = [[], []]
+    cluster.commits = {0: (0, ""), 1: (0, "")}
+    for partition, first in (0, 30), (1, 150):
+        for second in range(first, 240):
+            cluster.send(second, partition)
+    collector.run(query)
+    assert collector.counts() == [60] * 8
+
+
+def test_a_recreated_topic_that_is_still_empty(cluster, collector, caplog):
+    """Nothing shows yet whether its messages will belong to an open window, so the collector only warns."""
     send(cluster, range(150))
     collector.run()
     move_to_another_cluster(cluster, [], offset=0)
-    monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + 181)
-    with pytest.raises(RecordsDeleted, match="another cluster"):
-        collector.run()
-    monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + 182)
     collector.run()
     assert "unless the new topic already contains all their messages" in caplog.text
     send(cluster, range(190, 250))
     collector.run()
-    assert collector.counts() == [60, 60, 30, 50]
+    assert collector.counts() == [60, 60, 30, 50, 10]
 
 
 def test_an_offset_beyond_a_shorter_copy_does_not_hide_the_move(cluster, collector):

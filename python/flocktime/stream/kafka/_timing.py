@@ -36,7 +36,6 @@ class Timing:
         checksum: The ``timing_checksum`` of the query.
         horizon_ms: How far back a restart reads at most. For sessions, add the length of the longest session.
         lead_ms: ``max_lead``, which is how far a record's time may be after the log clock.
-        delay_ms: ``max_delay``, which is how long a window stays open after its end.
         wait_ms: The sum of ``max_delay`` and ``lateness``, which is how long a window accepts records after its end.
         moment: Converts a timestamp to a moment.
     """
@@ -46,7 +45,6 @@ class Timing:
         self.checksum = timing_checksum(query)
         self.horizon_ms, margin_ms = horizon(query)
         self.lead_ms = math.ceil(1000 * cast("float", stream.max_lead))
-        self.delay_ms = math.ceil(1000 * cast("float", stream.max_delay or 0))
         self.wait_ms = margin_ms - self.lead_ms
         self.moment = moment_converter(stream.unit)
         self._scale = engine.scale
