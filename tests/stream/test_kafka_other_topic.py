@@ -158,6 +158,18 @@ def test_a_recreated_topic_that_is_still_empty(cluster, collector, caplog):
     assert collector.counts() == [60, 60, 30, 50, 10]
 
 
+def test_a_reset_is_advised_only_before_it_was_tried(cluster, collector):
+    """After the reset, a new table is the only remedy for this copy."""
+    send(cluster, range(150))
+    collector.run()
+    move_to_another_cluster(cluster, range(130, 200), offset=0)
+    with pytest.raises(RecordsDeleted, match=r"in a new table$"):
+        collector.run()
+    cluster.commits = {}
+    with pytest.raises(RecordsDeleted, match="try a reset"):
+        collector.run()
+
+
 def test_an_offset_beyond_a_shorter_copy_does_not_hide_the_move(cluster, collector):
     """The first error advises a reset to the earliest offset. The table is still refused after that reset."""
     send(cluster, range(150))

@@ -27,7 +27,7 @@ class OtherTopic:
         self._timing = timing
 
     def splits_an_open_row(self) -> bool:
-        """Whether an open row needs messages of both topics. Neither that row nor a new result would then be complete."""
+        """Whether an open row may need messages of both topics. Neither that row nor a new result would then be complete."""
         first_new = self._topic.first_message(self._number, since_ms=self._old_clock_ms + 1)
         # If the new messages have greater offsets than the old topic, no row hides their results.
         if first_new is None or first_new.offset >= self._old_offset:
@@ -35,7 +35,7 @@ class OtherTopic:
         return self._progress.has_row(starts_before=self._whole_from(), ends_after=self._timing.moment(first_new.ms))
 
     def take_over(self) -> None:
-        """Make the next transaction demote the rows that can still change, if the new topic can compute them again."""
+        """Log a warning, and make the next transaction demote the rows that can still change and can be computed again."""
         # A mirror can lag, or lose its latest messages in a failover. Its results would then be smaller than the rows.
         newest = self._topic.first_message(self._number, since_ms=self._old_clock_ms)
         if newest is not None and newest.ms == self._old_clock_ms:
@@ -43,7 +43,7 @@ class OtherTopic:
             self._progress.demote_own(starts_from=self._whole_from(), ends_after=final_until)
         logger("flocktime.stream").warning(
             "%s[%d] was recreated or copied. Windows that still accepted records at %s can stay incomplete, unless the new "
-            "topic already contains all their messages. To compute all rows from the new topic, use a new table",
+            "topic already contains all their messages, and the group reads them. To compute all rows again, use a new table",
             self._topic.name,
             self._number,
             self._progress.end_of_results(),
