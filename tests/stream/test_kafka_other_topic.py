@@ -166,7 +166,7 @@ def test_a_reset_is_advised_only_before_it_was_tried(cluster, collector):
     with pytest.raises(RecordsDeleted, match=r"in a new table$"):
         collector.run()
     cluster.commits = {}
-    with pytest.raises(RecordsDeleted, match="try a reset"):
+    with pytest.raises(RecordsDeleted, match="reset the group"):
         collector.run()
 
 

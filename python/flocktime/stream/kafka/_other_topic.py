@@ -43,7 +43,8 @@ class OtherTopic:
             self._progress.demote_own(starts_from=self._whole_from(), ends_after=final_until)
         logger("flocktime.stream").warning(
             "%s[%d] was recreated or copied. Windows that still accepted records at %s can stay incomplete, unless the new "
-            "topic already contains all their messages, and the group reads them. To compute all rows again, use a new table",
+            "topic already contains all their messages and the group reads those messages. "
+            "To compute all rows again, use a new table",
             self._topic.name,
             self._number,
             self._progress.end_of_results(),
