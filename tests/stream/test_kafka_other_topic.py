@@ -89,6 +89,20 @@ def test_a_copy_that_contains_the_open_windows(cluster, collector, window, unit,
     assert collector.counts() == unmoved.counts()
 
 
+@pytest.mark.parametrize("failing", range(1, 6))
+def test_a_copy_with_skewed_producers_and_a_broken_connection(cluster, collector, failing):
+    """Timestamps are out of order, and most are shared. Whichever request for offsets fails, the open row gets its full count."""
+    seconds = [second - lag for second in range(1, 200) for lag in (0, 0, 0, 0.6)]
+    send(cluster, seconds[:600])
+    collector.run()
+    move_to_another_cluster(cluster, seconds[403:], offset=0)
+    broken = cluster.requests + failing
+    cluster.fails = lambda number: number == broken
+    collector.run()
+    assert cluster.requests > broken
+    assert collector.counts() == [237, 240, 240, 79]
+
+
 def test_a_copy_whose_new_messages_begin_after_the_open_row(cluster, collector):
     """The copy lacks the start of that row's window, but adds nothing to the window."""
     send(cluster, range(150))

@@ -51,7 +51,10 @@ class OtherTopic:
         )
 
     def _whole_from(self) -> object:
-        """Return the moment from which windows need no message before the new topic's oldest message."""
+        """Return the moment from which windows need no message before the new topic's oldest message.
+
+        This assumes that no missing message has a record that is dated more than ``max_lead`` after the oldest message.
+        """
         oldest = self._topic.first_message(self._number, since_ms=0)
         # Retention may have emptied the partition since the caller's request.
         oldest_ms = self._old_clock_ms + 1 if oldest is None else oldest.ms
