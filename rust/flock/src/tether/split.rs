@@ -39,7 +39,7 @@ impl Split {
     /// conditions:
     ///
     /// - It is at most [`CONFIRM_NS`] ahead of every OS clock and of the reference.
-    /// - It is as far ahead of the reference as the flock was before the split.
+    /// - It is as far ahead of the reference as the flock was before the split, and more than [`FAR_NS`] ahead of this member.
     ///
     /// The target is the eligible peer that is furthest ahead, after skipping the first `max_faulty` peers as possible liars. If
     /// there are too few peers for that, none is skipped, but the jump must exceed [`FAR_NS`] and wait for [`DOUBTFUL_ROUNDS`].
