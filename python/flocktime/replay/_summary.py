@@ -68,9 +68,9 @@ class _Found(NamedTuple):
     Attributes:
         common: the pairs of files that have a trace in common.
         events: the number of events, except in the unusual traces that the compiled core passes to Python.
-        orphans: the number of spans whose parent was not found.
-        moved: the number of spans whose times were changed by an earlier clock correction.
-        divided: the number of traces that were analysed in parts, because their spans are too far apart in the input.
+        orphans: the number of spans whose parent was not found, except in the unusual traces.
+        moved: the number of spans whose times were changed by an earlier clock correction, except in the unusual traces.
+        divided: the number of detected splits. A trace is split into parts if its spans are too far apart in the input.
         tallies: the edge statistics, in the format of ``_Edges._tallies``.
         processes: the counters of each ``Process``.
         samples: the sampled edges, in the format of ``Evidence.edges``.

@@ -15,7 +15,7 @@ from flocktime.replay._skew.fits import MIN_CALLS
 
 #: A witness is compared with at most this many clocks. Otherwise the cost is quadratic for a gateway with many partners.
 MAX_ASKED: Final = 16
-#: A message counts as prompt if its uncorrected latency is less than this fraction of the clock's correction.
+#: A message counts as prompt if its uncorrected latency is at least 0, and less than this fraction of the clock's correction.
 PROMPT_SHARE: Final = 0.1
 
 
