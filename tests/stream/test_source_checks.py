@@ -118,3 +118,13 @@ def test_the_error_for_an_async_generator_names_the_async_calls():
         with pytest.raises(TypeError, match="async_generator need asyncio: use run_async or panes_async"):
             call(subscription())
         assert total(call(Both(RECORDS))) == 2
+
+
+@pytest.mark.parametrize("finish", [True, False])
+def test_a_finished_run_warns_about_further_records(finish, caplog):
+    """``panes_async`` accepts them, but they cannot join the closed windows."""
+    run = counts().start()
+    asyncio.run(total_async(run.panes_async(subscription(), finish=finish)))
+    assert not caplog.messages
+    asyncio.run(total_async(run.panes_async(subscription())))
+    assert caplog.text.count("pass finish=False") == (1 if finish else 0)

@@ -116,7 +116,7 @@ class Delivery:
 
 
 def _current_task() -> Task[Any] | None:
-    import asyncio  # Import lazily, because asyncio takes longer to import than this package.
+    import asyncio  # Import lazily, because asyncio is slow to import.
 
     try:
         return asyncio.current_task()
