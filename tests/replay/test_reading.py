@@ -140,6 +140,15 @@ def test_compressed_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> No
         list(Text(path, Limits()).lines())
 
 
+@pytest.mark.parametrize("magic", [b"\x1f\x8b", b"\x28\xb5\x2f\xfd"], ids=["gzip", "zstd"])
+def test_damaged_compression_is_a_log_error(tmp_path: Path, magic: bytes) -> None:
+    """Commands print that error as one line, whereas the codec's own error would end them with a traceback."""
+    path = tmp_path / "log"
+    path.write_bytes(magic + b"\xff" * 20)
+    with pytest.raises(LogError, match="decompress"):
+        Text(path, Limits())
+
+
 def test_zstd_is_read_or_explained(tmp_path: Path) -> None:
     """Python 3.14 can decompress zstd. For others, the error names a command."""
     path = tmp_path / "log"
