@@ -138,7 +138,7 @@ def _other_survives() -> bool:
     return said.stdout.strip() == b"survived"
 
 
-#: Whether ``adjtimex`` is safe to call under this process's seccomp filter. ``None`` until a filter has been detected.
+#: Whether ``adjtimex`` is known to be safe under this process's seccomp filter. ``None`` until a filter has been detected.
 _is_allowed: bool | None = None
 _refused = False
 try:
