@@ -35,8 +35,8 @@ class Sorter:
         self, batch_bytes: int = BATCH_BYTES, max_runs: int = MAX_RUNS, window_bytes: int = WINDOW_BYTES
     ) -> None:
         self._batch_bytes, self._max_runs, self._window_bytes = batch_bytes, max_runs, window_bytes
-        # Allocate and free a large block. After that, glibc keeps freed memory instead of returning it to the kernel. Otherwise
-        # the page faults for each batch's buffers would take as long as all other work.
+        # Allocate and free a large block. After that, glibc keeps more freed memory instead of returning it to the kernel, so
+        # the buffers for each batch cause fewer page faults.
         bytes(_KEPT_BYTES)
         self._waiting: list[bytes] = []
         self._waiting_bytes = 0
