@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from flocktime._common.corrections import Correction
 
-#: The minimum number of votes for stepping a clock. Fewer votes cannot show which clock is wrong.
+#: The minimum number of votes for stepping a clock. With fewer votes, an offset can only be corrected by slewing.
 QUORUM: Final = 3
 INFINITE: Final = float("inf")
 
