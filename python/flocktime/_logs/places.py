@@ -65,7 +65,10 @@ class Place(NamedTuple):
 
     @property
     def is_quotation(self) -> bool:
-        """Whether the timestamp follows a character that suggests a value in a message: ``=``, ``/``, ``(`` or ``'``."""
+        """Whether the timestamp follows a character that suggests a value in a message: ``=``, ``/``, ``(`` or ``'``.
+
+        This applies only to the kinds ``"first"`` and ``"end"``.
+        """
         return self.kind in ("first", "end") and self.where[-1] in "=/('"
 
     def described(self) -> tuple[str, str, int]:
@@ -133,7 +136,8 @@ def timestamps_in(line: str) -> dict[Place, bytes]:
     found: dict[Place, bytes] = {}
     for place, timestamp in _of_json(line) if line.startswith("{") else _of_text(line):
         if key := _key(timestamp):
-            # If a field is repeated, keep its newest timestamp, because a line is logged after any timestamp that it mentions.
+            # If a logfmt field is repeated, keep its newest timestamp, because a line is normally logged after the timestamps
+            # that it mentions.
             found[place] = max(key, found.get(place, b""))
     return found
 
