@@ -14,7 +14,7 @@ are parsed as Latin-1, with one character per byte.
 
 | module | job |
 |---|---|
-| ``files`` | reads blocks of lines from files of any encoding and compression |
+| ``files`` | reads blocks of lines from plain or compressed files |
 | ``arrays`` | turns a JSON array into lines |
 | ``exports`` | keeps the rows of CSV whole, reverses a file that is newest first, and finds a missing date |
 | ``wrappers``, ``rows`` | separate what Docker, Kubernetes, journald and log viewers add from what the service has written |

@@ -28,8 +28,8 @@ _decode: Final = json.JSONDecoder(strict=False).raw_decode
 def as_lines(chunks: Iterator[bytes], max_bytes: int) -> Iterator[bytes]:
     """Yield the chunks of a file. If the file is a JSON export, convert each of its elements to one line.
 
-    The conversion stops at an invalid element, or once an incomplete element exceeds ``max_bytes``. The rest of the file then
-    passes through unchanged.
+    The conversion stops at invalid JSON, at an unsupported element such as a number, or once an incomplete element exceeds
+    ``max_bytes``. The rest of the file then passes through unchanged.
     """
     first = next(chunks, b"")
     start = _ARRAY.match(first) or _envelope(first) or _INDENTED.match(first)
@@ -55,6 +55,7 @@ def _envelope(chunk: bytes) -> re.Match[bytes] | None:
     """Match the start of an API response that wraps an array of records.
 
     Return ``None`` if the outer object has a timestamp, time or message field, because that object is probably a record itself.
+    If the object does not end in this chunk, only the fields before the array are checked.
     """
     found = _ENVELOPE.match(chunk)
     if found is None:
@@ -67,7 +68,10 @@ def _envelope(chunk: bytes) -> re.Match[bytes] | None:
 
 
 def _elements(text: str, openings: str | tuple[str, ...]) -> tuple[str, str]:
-    """Convert the complete elements at the start of ``text`` to lines. Return those lines and the remaining text."""
+    """Convert the complete elements at the start of ``text`` to lines. Return those lines and the remaining text.
+
+    The conversion stops at an element that does not begin with one of ``openings``.
+    """
     lines, end = [], 0
     while (between := _BETWEEN.match(text, end)) and text.startswith(openings, end := between.end()):
         try:
