@@ -38,7 +38,7 @@ class Wakeups(Protocol):
 def can_listen_to(feed: object) -> bool:
     """Return whether the short path supports this feed, which must be a plain ``EventBuffer`` without ``max_delay``.
 
-    With ``max_delay``, events always have to wait. A subclass may override the methods that ``_gather`` bypasses.
+    With ``max_delay``, events usually have to wait. A subclass may override the methods that ``_gather`` bypasses.
     """
     return type(feed) is EventBuffer and not feed._has_max_delay
 
