@@ -16,9 +16,10 @@ __all__ = ["LONGEST_S", "PATIENCE_S", "SHORTEST_S", "Poll"]
 #: A fixed pause would either add latency to short waits, or put load on the database during long waits.
 SHORTEST_S: Final = 0.001
 LONGEST_S: Final = 0.05
-#: Each pause is longer than the previous one by this factor. So a wait takes at most a quarter longer than necessary.
+#: The pause grows by this factor, up to ``LONGEST_S``. A new waiter resets it to ``SHORTEST_S``.
+#: So a pause lasts at most ``SHORTEST_S`` plus a quarter of the sum of the earlier pauses.
 GROWTH: Final = 1.25
-#: Another waiter replaces the reader once a poll has been running, or has been overdue, for this many seconds.
+#: Another waiter replaces the reader once a single read has been running, or has been overdue, for this many seconds.
 #: If a ``Progress`` has no ``read`` function, each waiter initially sleeps for up to this long before it checks again.
 PATIENCE_S: Final = 1.0
 
@@ -32,7 +33,8 @@ class Poll:
         self._reader: object = None
         #: The time at which the next read is due. During a read, this is the time at which that read began.
         self._at = 0.0
-        #: When the latest round ended, and the length of the next pause. A round reads each awaited log once.
+        #: When the latest round ended, and the length of the next pause. A round reads each log that is awaited when the round
+        #: begins.
         self._ended = -inf
         self._pause = SHORTEST_S
         #: The logs that are still to be read in this round.
