@@ -4,8 +4,8 @@
 comparing each further clock with the clocks already placed. The result is a *placement*: a set of corrections for a group of
 connected clocks.
 
-This search is repeated from several starting clocks. In practice most clocks are right, so placements with fewer corrections are
-preferred. Low latencies help to break a tie.
+If any clock needs a correction, the search is repeated from one or more other starting clocks. In practice most clocks are right,
+so placements with fewer corrections are preferred. Low latencies help to break a tie.
 """
 
 from __future__ import annotations
@@ -23,8 +23,8 @@ from flocktime.replay._skew.evidence import Evidence, Sampled, sampled
 from flocktime.replay._skew.fits import MIN_CALLS, Call, Segment
 from flocktime.replay._skew.jobs import are_jobs
 
-#: At most ``CALLS_PER_PAIR`` calls from one process to another are sampled. If both clocks have many partners, the limit is
-#: lower, because the partners share a budget of ``CALLS_PER_CLOCK`` calls.
+#: At most ``CALLS_PER_PAIR`` calls from one process to another are sampled, unless several calls have the same hash. If both
+#: clocks have many partners, the limit is lower, because the partners share a budget of ``CALLS_PER_CLOCK`` calls.
 CALLS_PER_PAIR: Final = 256
 CALLS_PER_CLOCK: Final = 1024
 #: The maximum number of alternative placements to try. Each assumes that a different clock is right.
@@ -176,7 +176,10 @@ class Clocks:
         return found
 
     def waits(self, known: Placed) -> float:
-        """Return the sum of the absolute latencies of the sampled calls with responses, after the corrections."""
+        """Return the sum of the absolute latencies of the sampled calls with responses, after the corrections.
+
+        The latencies include the margins that ``seen`` adds for clock resolution and for uncertain corrections.
+        """
         total = 0.0
         for clock, segments in known.items():
             # Pass one partner at a time, because ``seen`` may otherwise omit the corrected partners.
@@ -191,8 +194,9 @@ class Clocks:
     def fastest_messages(self, known: Placed) -> float:
         """Score a placement by the corrected latencies of its fastest one-way messages. A lower score is more plausible.
 
-        Each (sender, receiver) pair of clocks adds the absolute value of its lowest latency. A pair is skipped if the sample has
-        fewer than ``MIN_CALLS`` of its messages, or if the two clocks also exchange calls with responses.
+        Each (sender, receiver) pair of clocks adds the absolute value of its lowest latency, including the margins that ``seen``
+        adds. A pair is skipped if the sample has fewer than ``MIN_CALLS`` of its messages, or if the two clocks also exchange
+        calls with responses.
         """
         total = 0.0
         for clock, segments in known.items():
@@ -228,8 +232,8 @@ class Clocks:
     def _placements(self, clocks: set[str]) -> list[Placed]:
         """Return candidate placements (sets of corrections). Each assumes that a different clock is right.
 
-        The first placement trusts the clock with the most partners in ``answered``. Each alternative trusts one of the clocks
-        that the first placement corrects.
+        The first placement trusts the clock in ``clocks`` with the most partners in ``answered``. Each alternative trusts one of
+        the clocks that the first placement corrects.
         """
 
         def weight(clock: str) -> tuple[int, int, str]:

@@ -111,7 +111,7 @@ def _has_early_request(evidence: Evidence, offsets: Offsets, process: str) -> bo
 
 
 def _doubt_unexplained_inversions(offsets: Offsets, evidence: Evidence, messages: Messages) -> None:
-    """Find the first pair of processes with signs of clock skew, and mark both as doubtful.
+    """Find the first pair of processes with separate clocks and signs of clock skew, and mark both as doubtful.
 
     Otherwise the report would claim that their clocks agree.
     """

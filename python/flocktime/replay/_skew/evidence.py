@@ -1,7 +1,8 @@
 """The measurements from which clock offsets are estimated. Their memory use does not grow with the number of spans.
 
 ``Evidence`` keeps a sample of the messages between each ordered pair of processes, and some counters for each process.
-The sample and the counters do not depend on the order in which the measurements are added.
+The counters do not depend on the order in which the measurements are added. That order affects the sample only if different
+edges have the same hash, for example because they differ only in ``response_ns``.
 
 **Edges.** An edge is a call or message between two processes. Typically it runs from a parent span to its child span. It has up
 to three times:
@@ -18,7 +19,7 @@ longer than the client span. So regardless of clock skew, the server either did 
 ``edge_hash``, so the selection is unbiased.
 
 **Processes.** An entry is a span without a parent id, or whose parent is a span of another process. A span whose parent is
-not in the recording is not an entry.
+not in the recording is not an entry. If a server span shares its id with one client span, that client span counts as its parent.
 """
 
 from __future__ import annotations
@@ -64,7 +65,7 @@ class Process:
     Attributes:
         clock: the name of the clock that it reads, such as its host; empty if it is unknown.
         spans: number of spans.
-        in_seconds: number of spans that start and end at whole seconds.
+        in_seconds: number of spans that start at a whole second, and either end at a whole second or have no end.
         entries: number of spans that have no parent id, or whose parent is in another process.
         entries_in_ms: number of entries that start at a whole millisecond.
         roots: number of spans without a parent id.
@@ -72,7 +73,7 @@ class Process:
         short: number of spans that last more than 0 but less than 10 ms, or that have no end.
         unit_ns: the resolution of its recorded times, if known in advance. See ``resolution_ns`` for the effective value.
         node: its Kubernetes node, if known.
-        aliases: other names that ``--reference`` accepts for the process: its service, host and machine.
+        aliases: other names that ``--reference`` accepts for the process: its service, host, machine and session.
         is_session: whether it is the session of a browser or phone.
     """
 
@@ -164,7 +165,7 @@ class Evidence:
             self.edges[cause, effect] = sampled(known)
 
     def include(self, other: Evidence, names: Mapping[str, str]) -> None:
-        """Merge ``other`` into this evidence, renaming its processes according to ``names``."""
+        """Merge the counters and edges of ``other`` into this evidence, renaming its processes according to ``names``."""
         for process, counters in other.processes.items():
             self.count(names.get(process, process), counters.clock, counters.counts)
         for (cause, effect), edges in other.edges.items():
