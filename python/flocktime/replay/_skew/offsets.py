@@ -34,7 +34,7 @@ class Offsets:
         doubtful: the segments of processes whose clock may be wrong, but for which the evidence is inconclusive.
         traces: how well each segment fits the edges near a step. ``traces[process, trace][edge_time]`` contains one cost per
             segment. A lower cost means a better fit.
-        calls: the number of calls and messages between processes.
+        calls: the number of calls and messages between processes. It is 0 until ``OrderCheck.keep_order`` sets it.
         out_of_order: how many of them are out of order, before and after the correction.
     """
 
@@ -173,7 +173,10 @@ class _Group:
         self.doubtful |= others | cleared
 
     def doubt_large_minorities(self) -> None:
-        """Mark all corrections as doubtful if many clocks share an offset, because those clocks may be the right ones."""
+        """Mark all corrections as doubtful if many clocks share an offset, because those clocks may be the right ones.
+
+        This test applies only if at least one of those clocks is not yet doubtful.
+        """
         wrong = self._wrong
         for clock in sorted(wrong.keys() - self.doubtful.keys()):
             same = {other: segments for other, segments in wrong.items() if is_same(wrong[clock], segments)}
@@ -240,7 +243,7 @@ class _Group:
 
 
 def named(evidence: Evidence, name: str) -> list[str]:
-    """Return the processes whose name, service, host or node equals ``name``. Raise ``ValueError`` if there are none."""
+    """Return the processes whose name, clock or alias equals ``name``. Raise ``ValueError`` if there are none."""
     known = {process: (process, each.clock, *each.aliases) for process, each in evidence.processes.items()}
     if found := [process for process, names in known.items() if name and name in names]:
         return found

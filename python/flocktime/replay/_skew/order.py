@@ -16,8 +16,8 @@ from flocktime.replay._skew.fits import RESPONSE_TOLERANCE_NS, Segment
 from flocktime.replay._skew.messages import NO_RESPONSE, Messages
 from flocktime.replay._skew.offsets import Offsets, milliseconds
 
-#: Corrections are only accurate to about this value. So a correction that puts calls out of order may be adjusted by up to this
-#: value instead of being dropped.
+#: An estimated correction is not exact. So a correction that puts calls out of order may be adjusted instead of being dropped.
+#: This value limits the size of an adjustment, or its median size if the adjustment differs from call to call.
 MAX_ADJUSTMENT_NS: Final = RESPONSE_TOLERANCE_NS
 #: The safety margin of an adjustment. Times are read in whole microseconds, so a latency that is adjusted to exactly zero could
 #: still be slightly negative.

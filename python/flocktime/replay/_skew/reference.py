@@ -12,7 +12,7 @@ from flocktime.replay._skew.clocks import MAX_PLACEMENTS, Clocks, Placed, correc
 
 
 def placed_by_reference(clocks: Clocks, right: set[str]) -> Placed:
-    """Try several placements in which the clocks in ``right`` are not corrected. Return the best, according to ``_is_better``."""
+    """Try placements in which the clocks in ``right`` are not corrected. Return the best, according to ``_is_better``."""
     best, tried = clocks.placed(right), set[str]()
     for _ in range(MAX_PLACEMENTS):
         untied = corrected(best).keys() - _tied_to(clocks, right) - tried
@@ -50,7 +50,7 @@ def _tied_to(clocks: Clocks, right: set[str]) -> set[str]:
 
 
 def _count_contradictions(clocks: Clocks, placed: Placed) -> int:
-    """The number of pairs whose calls are mostly out of order after the corrections, or whose requests arrive too early."""
+    """The number of pairs in which most responses, or at least ``MIN_CALLS`` requests, are out of order after the corrections."""
     count = 0
     for clock, segments in placed.items():
         for partner in clocks.partners[clock] & placed.keys():

@@ -2,7 +2,7 @@
 
 An edge from process A to process B says that B's event happened later. If B's wall time is earlier by ``x``, A's clock
 is ahead of B's by more than ``x``. Edges in the other direction limit the offset from above. ``solve`` decides whose clock is
-wrong. With only two clocks, either may be wrong, so the diagnosis names both or neither.
+wrong. With only two clocks, either may be wrong, so the diagnosis names two processes as alternatives, or none.
 
 A difference below the resolution of the log is no evidence: a service that reports whole milliseconds seems up to 1 ms early.
 """
@@ -29,7 +29,7 @@ class Pair(NamedTuple):
     effect: str
 
     def end(self, *, ahead: bool) -> str:
-        """Return the cause if ``ahead`` is true, and otherwise the effect. In an inversion, the cause's clock is ahead."""
+        """Return the cause if ``ahead`` is true, and otherwise the effect. In an inversion, the cause's clock seems ahead."""
         return self.cause if ahead else self.effect
 
 
@@ -62,7 +62,7 @@ class Suspect:
         explained: The number of inversions between processes that this wrong clock explains.
         partner: The process whose clock differs most from the suspect's clock.
         at_least_us: The lower bound of the offset from ``partner``, in microseconds.
-        at_most_us: The upper bound, or ``None`` if messages were recorded in only one direction.
+        at_most_us: The upper bound, or ``None`` if it is unknown, as when messages were recorded in only one direction.
         only_responses: Whether all evidence comes from responses. Such evidence is weaker, because a server that ends its
             span after sending the response produces the same inversions.
         node: The Kubernetes node on which the process runs. Empty if unknown.
@@ -244,7 +244,7 @@ def _count_clocks(pairs: Iterable[Pair], evidence: Evidence) -> int:
 
 
 def _are_rivals(doubtful: dict[str, list[Segment]]) -> bool:
-    """Return whether the doubtful clocks are alternative explanations: at most one is ahead, and at most one is behind.
+    """Return whether the doubtful processes are alternative explanations: at most one is ahead, and at most one is behind.
 
     Two clocks that differ from the rest in the same direction may both be right, and all other clocks wrong.
     """
@@ -254,7 +254,7 @@ def _are_rivals(doubtful: dict[str, list[Segment]]) -> bool:
 def _moved_suspects(
     moves: dict[str, list[Segment]], offsets: dict[Pair, Differences], wrong: dict[Pair, Differences]
 ) -> list[Suspect]:
-    """Return the processes whose correction explains an inversion, in descending order of explained inversions."""
+    """Return the processes whose largest correction could explain an inversion, in descending order of explained inversions."""
     suspects = []
     for process, segments in moves.items():
         segment = max(segments, key=lambda segment: abs(segment.by_ns))
@@ -296,7 +296,7 @@ def _as_moved(suspect: Suspect, segment: Segment) -> Suspect:
 
 
 def _may_be_time_zone(suspect: Suspect) -> bool:
-    """Whether the difference may be a multiple of 15 minutes, as between time zones."""
+    """Whether the difference may be a multiple of 15 minutes, from 30 minutes to 26 hours, as between time zones."""
     quarters = -(-suspect.at_least_us // 900_000_000)
     at_most_us = suspect.at_least_us + 5_000_000 if suspect.at_most_us is None else suspect.at_most_us
     return quarters * 900_000_000 <= at_most_us < suspect.at_least_us + 60_000_000 and 1 < quarters <= 104
