@@ -28,7 +28,7 @@ Waker = Callable[[], object]
 
 #: ``_limit_memory`` starts to forget lanes only once this many positions are stored.
 MANY: Final = 1_000
-#: The number of positions that ``_limit_memory`` examines per call, so that no call takes long.
+#: The maximum number of positions that ``_limit_memory`` examines per call, which spreads a sweep over several calls.
 EXAMINED: Final = 100
 #: The maximum number of unknown log names to warn about, because clients can send arbitrary names.
 MAX_WARNINGS: Final = 10
@@ -199,7 +199,7 @@ class Progress:
         deadline = _deadline(timeout)
         if not self.missing(past):
             return
-        import asyncio  # Imported late, because asyncio is slower to import than this whole package.
+        import asyncio  # Imported late, because asyncio is slow to import.
 
         loop, woken = asyncio.get_running_loop(), asyncio.Event()
 

@@ -46,7 +46,7 @@ def _why_nothing_moved(offsets: Offsets, evidence: Evidence) -> str:
 
 
 def _with_nodes(processes: Sequence[str], evidence: Evidence) -> list[str]:
-    """Return labels for the processes. Each Kubernetes node gets one label with up to three pods, as in ``node (pod1, pod2)``."""
+    """Return labels for the processes. Each Kubernetes node gets one label with up to three processes: ``node (a, b)``."""
     by_node: dict[str, list[str]] = {}
     for process in processes:
         by_node.setdefault(evidence.processes[process].node, []).append(process)

@@ -82,7 +82,10 @@ class OneTrace:
                 self._found.setdefault(name, []).extend(each if isinstance(each, list) else [each])
 
     def _only(self, value: Any) -> Any:
-        """Return ``value`` without the spans of other traces, or ``None`` if it contains no span of the selected trace."""
+        """Return ``value`` without the spans of other traces, or ``None`` if it contains no span of the selected trace.
+
+        Trace ids are compared by their lower 64 bits. Lists and objects that contain no span of the trace may be removed too.
+        """
         if isinstance(value, list):
             return [part for each in value if (part := self._only(each)) is not None] or None
         if not isinstance(value, dict):

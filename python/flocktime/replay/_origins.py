@@ -14,10 +14,10 @@ _LOOPBACK: Final = re.compile(r"localhost\b|127\.|::1$|0\.0\.0\.0$")
 
 
 class Origin(NamedTuple):
-    """The identity of a process. A field is empty if the spans do not report it.
+    """The identity of a process. A field is normally empty if the spans do not report it.
 
     Attributes:
-        address: the host name or IP address. In a container, this identifies the container instead of the machine.
+        address: usually the host name or IP address. In a container, this identifies the container instead of the machine.
         node: the Kubernetes node.
         host_id: the id of the machine.
         session: the session id of a browser or phone, if ``Sessions`` treats the session as a separate clock.
@@ -44,8 +44,8 @@ def clock_at(address: str) -> str:
 def process_names(origins: Iterable[Origin]) -> dict[Origin, str]:
     """Return a name for each process.
 
-    The name starts with the service. The address is added if the service has several processes, and the machine and session are
-    added if the name is still ambiguous.
+    The name starts with the service, if it is known. The address is added if the service is unknown or has several processes.
+    The machine and session are added if the name is still ambiguous.
 
     Raises:
         LogError: there are too many processes.

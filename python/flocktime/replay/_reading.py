@@ -19,7 +19,7 @@ from flocktime.replay.recording import Limits
 
 T = TypeVar("T")
 
-#: The input size in bytes from which the fast path is worthwhile. Either reader is fast enough for smaller inputs.
+#: The size on disk, in bytes, from which the fast path is worthwhile. Smaller files can qualify too, if they are compressed.
 LONG: Final = 1 << 20
 #: The maximum number of files for the compiled reader, which stores a file's index in two bytes.
 MAX_FILES: Final = 65_535
