@@ -40,8 +40,8 @@ CLUSTER_NS: Final = 1_000_000
 #: for clock steps and drift.
 MAX_SCATTER_NS: Final = 15_000_000
 #: An offset is normally estimated as the middle of its possible range. But a queue or a streamed response can make that range
-#: *wide*: wider than its distance from zero. The estimate of a constant offset then stays within this distance of the end that is
-#: nearer to zero. For example, a range of 10 to 50 ms gives an estimate of 12 ms.
+#: *wide*: wider than its distance from zero. A nonzero estimate of a constant offset then stays within this distance of the end
+#: that is nearer to zero. For example, a range of 10 to 50 ms gives an estimate of 12 ms.
 WIDE_RANGE_NS: Final = 2_000_000
 #: A server stall, such as a garbage collection pause, is assumed to be shorter than this. A stall can look like a clock offset.
 MAX_STALL_NS: Final = 1_000_000_000
@@ -72,7 +72,8 @@ class Segment(NamedTuple):
     """The correction of a clock while it shows times from ``since_ns`` to ``until_ns``.
 
     A time is moved by ``by_ns + slope * (time - since_ns)``. The evidence allows a ``by_ns`` from ``at_least_ns`` to
-    ``at_most_ns``; these are ``-FOREVER`` and ``FOREVER`` if there is no bound.
+    ``at_most_ns``; these are ``-FOREVER`` and ``FOREVER`` if there is no bound. If ``slope`` is not 0, the bounds may refer to
+    a time other than ``since_ns``, so ``by_ns`` can lie outside them.
     """
 
     since_ns: int
@@ -117,7 +118,7 @@ class _Range(NamedTuple):
         """The most probable offset.
 
         It is 0 if the range allows 0, and otherwise normally the middle of the range. If the range is wider than its distance
-        from 0, the result is at most ``WIDE_RANGE_NS`` from the end that is nearer to 0.
+        from 0, a nonzero result is at most ``WIDE_RANGE_NS`` from the end that is nearer to 0.
         """
         if self.least <= 0 <= self.most:
             return 0
@@ -126,7 +127,10 @@ class _Range(NamedTuple):
 
 
 def _half(low: float, high: float) -> float:
-    """Return the distance of the estimated offset from the end of the range that is nearer to zero."""
+    """Return the distance of the estimated offset from the end of the range that is nearer to zero.
+
+    The result is negative if measurement errors have put ``low`` above ``high``.
+    """
     width = high - low
     return width / 2 if width < min(abs(low), abs(high)) else min(width / 2, WIDE_RANGE_NS)
 
@@ -226,7 +230,7 @@ def _gains(incoming: Sequence[Call], outgoing: Sequence[Call]) -> list[tuple[flo
 def _over_time(calls: Sequence[Call], gains: Sequence[tuple[float, float, float]], sign: int = 1) -> list[_Range]:
     """Return the offset ranges of successive blocks of calls.
 
-    The response latencies of a block should form a tight cluster. If they do not, the estimated drift is subtracted from them. If
+    The response latencies of a block should form a tight cluster. If they do not, any estimated drift is subtracted from them. If
     that does not help, the block is normally extended until a cluster appears. A cluster can be missing for a while, because all
     clients may give up while a server is overloaded.
     """
@@ -316,6 +320,8 @@ def _are_restless(lines: Sequence[_Line], end_ns: float) -> bool:
 
 def is_blamed(segment: Segment, partners: Iterable[Sequence[tuple[float, float, float]]]) -> bool:
     """Return whether more partners support a correction than contradict it, or no partner contradicts it.
+
+    Calls count only in the period from the first to the last call that supports the correction.
 
     Args:
         segment: the correction.
@@ -427,7 +433,7 @@ def uncertainty(segment: Segment) -> float:
 
 
 def correction(segments: Iterable[Segment], ns: float) -> int:
-    """Return a clock's correction at the true time ``ns``."""
+    """Return a clock's correction at the true time ``ns``. The result is approximate if the clock drifts."""
     nearest = min(segments, key=lambda segment: segment.distance_ns(round(ns) - segment.by_ns), default=None)
     return nearest.at(round(ns)) if nearest else 0
 

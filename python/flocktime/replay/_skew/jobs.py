@@ -1,9 +1,9 @@
 """Distinguish delayed jobs from synchronous calls. Both are recorded as a client span with a server span.
 
-A workflow engine starts its "server" span long after the client span has ended. A single job looks exactly like a call to a
+A workflow engine may start its "server" span long after the client span has ended. A single job can look exactly like a call to a
 server whose clock is ahead. But many jobs show a pattern, because the client does not wait for them. A job that starts 1 ms later
 also ends 1 ms later relative to its client, so its response latency shrinks as its request latency grows. In real calls, the two
-latencies are independent, or grow together under load.
+latencies are usually independent, or grow together under load.
 """
 
 from __future__ import annotations
@@ -57,7 +57,8 @@ def are_jobs(calls: Collection[Sampled], resolution_ns: int) -> bool:
 def _changes(calls: Sequence[tuple[int, int, int]]) -> list[tuple[int, int]]:
     """Return the change of both latencies from each call to the next, in microseconds.
 
-    A clock step affects only one of these changes. Drift would affect them all, so it is subtracted.
+    A pair of calls with the same start time is skipped. A clock step usually affects only one of the changes. Drift would
+    affect them all, so it is subtracted.
     """
     steps = [[b - a for a, b in zip(*pair, strict=True)] for pair in pairwise(calls) if pair[0][0] < pair[1][0]]
     gain = median([(request - response) / 2 / passed for passed, request, response in steps] or [0])

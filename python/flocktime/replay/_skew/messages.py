@@ -10,7 +10,7 @@ from typing import Final
 
 from flocktime.replay._skew.evidence import Sampled
 
-#: The placeholder latency for a missing response. It is so large that no correction can make it negative.
+#: The placeholder latency for a missing response. It is so large that no realistic correction can make it negative.
 NO_RESPONSE: Final = 1 << 62
 _FIELDS: Final = 4
 
@@ -19,7 +19,7 @@ class Messages:
     """The messages of a recording, in 32 bytes each.
 
     Attributes:
-        by_pair: a flat array for each (cause, effect) pair of processes. Each message takes four numbers: the lower half of its
+        by_pair: a flat array for each (cause, effect) pair of processes. Each message takes four numbers: the low 64 bits of its
             trace id, and the three times of ``Sampled``.
     """
 
@@ -53,7 +53,7 @@ class Messages:
             yield f"{number % 2**64:016x}", cause_ns, request_ns, response_ns
 
     def has_traces(self, count: int) -> bool:
-        """Return whether the messages belong to at least ``count`` different traces."""
+        """Return whether the messages belong to at least ``count`` different traces, judging by the low 64 bits of their ids."""
         traces = set[int]()
         for numbers in self.by_pair.values():
             traces.update(numbers[::_FIELDS])
