@@ -66,7 +66,8 @@ class _Found(NamedTuple):
     """The result of ``read_edges``. Processes are identified by number instead of by name.
 
     Attributes:
-        common: the pairs of files that have a trace in common.
+        common: pairs of related files. The first file of each trace is paired with each other file that contains a span of
+            the trace or a consumer's link to it. Each part of a split trace (see ``divided``) counts as a separate trace.
         events: the number of events, except in the unusual traces that the compiled core passes to Python.
         orphans: the number of spans whose parent was not found, except in the unusual traces.
         moved: the number of spans whose times were changed by an earlier clock correction, except in the unusual traces.
@@ -101,13 +102,13 @@ def summarise(
 ) -> list[tuple[list[str], Summary]]:
     """Summarise each recording in files of OTLP lines, however large they are.
 
-    The files of a folder form one recording, as do files with spans of the same trace. When there are several recordings, the
-    result omits any recording whose files are rejected by ``is_wanted`` or need the fallback reader.
+    The files of a folder form one recording, as do files with spans of the same trace, unless those spans are too far apart in
+    the input. When there are several recordings, the result omits any recording whose files are rejected by ``is_wanted`` or
+    need the fallback reader.
 
     Raises:
         Unsuited: the fast path cannot read the files together, so the caller must use the fallback reader.
         LogError: there are too many processes.
-        OSError: a file cannot be read.
     """
     files: list[FilePath] = []
     together: list[tuple[int, int]] = []
@@ -129,7 +130,7 @@ def summarise(
 def _read(
     files: Sequence[FilePath], on_read: OnRead | None, messages: Messages | None = None
 ) -> tuple[set[tuple[int, int]], Summary]:
-    """Read the files. Return the pairs of files that share a trace, and the summary.
+    """Read the files. Return the pairs of related files (see ``_Found.common``), and the summary.
 
     The files may be read again if they contain sessions of browsers or phones, because only the whole recording shows which
     sessions count as processes.
@@ -198,7 +199,8 @@ class _Edges(Lines):
 
     def read(self) -> bytes:
         piece = super().read()
-        # This search misses a key that is split between two pieces. That is acceptable, because each session repeats the key.
+        # This search misses a key that is split between two pieces. That is acceptable, because sessions only matter if
+        # there are at least two, so the key occurs more than once.
         self.mentions_sessions = self.mentions_sessions or f'"{_SESSION}"'.encode() in piece
         return piece
 
@@ -220,7 +222,7 @@ class _Edges(Lines):
         return _Found(**read_edges(self, len(self._paths), self._messages is not None))
 
     def summary(self, read: _Found) -> tuple[set[tuple[int, int]], Summary]:
-        """Summarise what was read. Returns the pairs of files that have a trace in common, too."""
+        """Summarise what was read. Return the pairs of related files (see ``_Found.common``), and the summary."""
         if not read.processes and not self._events:
             raise Unsuited  # The fallback reader will report why there are no spans.
         self._notes.update({Note.ORPHAN: read.orphans, Note.MOVED: read.moved, DIVIDED: read.divided})
@@ -271,7 +273,7 @@ class _Edges(Lines):
             found.messages += count if cause != effect else 0
             found.largest_us = max(found.largest_us, -smallest_us)
             found.inverted[KINDS[kind].value] += earlier
-        found.judged = found.edges  # all spans of these traces have times
+        found.judged = found.edges  # In a trace, both events of every edge have a time.
         found.diagnosis = diagnose_pairs(differences, found.processes, evidence)
 
     def _add(self, key: tuple[int, int, int], smallest_us: int, counts: Sequence[int]) -> None:

@@ -58,7 +58,7 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
     """Group the calls by the request that made them. The calls in each list are sorted by start time.
 
     A request is the work that one service does for one of its callers. Its calls may be nested in local spans. A call that is
-    nested in another call, such as a retry attempt, counts as part of the outer call.
+    nested in another call of the same request, such as a retry attempt, counts as part of the outer call.
     """
     clients = [span for span in spans if span.kind == "CLIENT"]
     called = _called(spans, {span.key for span in clients})
@@ -80,7 +80,7 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
 def _outermost(
     clients: Sequence[Span], requests: _Requests, called: dict[SpanKey, _Place]
 ) -> list[tuple[Span, _Place]]:
-    """Return the calls that are not nested in another call, each with its request.
+    """Return the calls that are not nested in another call of the same request, each with its request.
 
     Also update ``called``, which maps calls to the requests that answer them. An outer call without an answer inherits the answer
     of a call nested in it.
@@ -141,7 +141,6 @@ def calls_in_lines(
 
     Raises:
         Unsuited: the fast path cannot read the files, so the caller must use the fallback reader.
-        OSError: a file cannot be read.
     """
     lines = _CallLines(paths, on_read, names or ServiceNames())
     _, divided = read_calls(lines, len(paths))
