@@ -15,7 +15,8 @@ __all__ = ["NOTHING", "Delivery", "Log"]
 
 NOTHING: Final = VersionVector()
 #: Limits the memory for gaps, which are ranges of skipped positions. Once a log has twice this many gaps, the next new gap makes
-#: the log forget all earlier gaps except the latest ``MAX_GAPS``.
+#: the log forget all earlier gaps except the latest ``MAX_GAPS``. A late message splits its gap in two, and each part counts as
+#: a gap even if it is empty.
 MAX_GAPS: Final = 5_000
 
 
@@ -93,7 +94,7 @@ class Log:
         first: the head of the linked list of unapplied messages, if the log has lanes.
         moved_at: approximately when the log last advanced. This time is updated only when the buffer reads the clock.
         standstill: the start and end of the latest period in which the log was idle for longer than ``max_wait``.
-        start: the position before the first message that has arrived.
+        start: the position before the first new message that has arrived.
         replayed: while old messages are replayed after a restart, the position of the latest replayed message. It is 0 if there
             is no replay, or once the replay has reached the saved position.
         warnings: the kinds of warnings that have been logged.
