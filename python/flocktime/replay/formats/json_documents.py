@@ -134,7 +134,8 @@ def documents(pieces: Iterator[str], keep: Hook | None = None) -> Iterator[Docum
     ``keep`` is called with each decoded object, and its result replaces the object. Use it to drop data and save memory.
 
     Raises:
-        InvalidJson: a list element is malformed after its first line, so the start of the next element is unknown.
+        InvalidJson: an object in a top-level list of objects is malformed after its first line, so the start of the next
+            object is unknown.
 
     >>> [(document.line, document.value) for document in documents(iter(['{"a": 1}', ' 2\\n[', '3]']))]
     [(1, {'a': 1}), (1, 2), (2, [3])]
@@ -162,7 +163,8 @@ class JsonText:
     def documents(self) -> Iterator[Document]:
         """Yield the remaining documents.
 
-        If a list of objects is truncated, or malformed after its first line, its elements are read as separate documents.
+        If a list of objects is truncated, or malformed after its first line, its elements are normally read as separate
+        documents. A list that is cut inside a literal such as ``true`` counts as malformed, not as truncated.
         """
         is_in_list = False
         cut = 0
@@ -242,7 +244,7 @@ class JsonText:
                 source = self._text[self._at : end]
                 try:
                     value = self._decoder.decode(_with_lines(source, self.line))
-                # A string contains a line break before a brace, so the inserted line number has broken the JSON.
+                # A string contains a line break near a brace, so the inserted line number has broken the JSON.
                 except ValueError:
                     value = self._decoder.decode(source)
             self._go(end)

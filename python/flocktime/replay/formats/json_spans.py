@@ -69,7 +69,7 @@ def recognises(text: Text) -> bool:
 
 
 def places(document: Any, line: int = 1) -> list[Place]:
-    """Find all spans in a JSON document. To change their times, see ``_moving.move``.
+    """Find the spans in a JSON document. To change their times, see ``_moving.move``.
 
     >>> trace = {"processes": {"p1": {"serviceName": "shop"}}, "spans": [{"spanID": "1", "startTime": 5, "processID": "p1"}]}
     >>> [(place.value["startTime"], place.process) for place in places({"data": [trace]})]
@@ -114,7 +114,7 @@ def read(text: Text, limits: Limits) -> Contents[Span]:
     """Read the spans of a file. Invalid values are skipped and counted.
 
     Raises:
-        LogError: the text is not JSON, has no spans, or has more events than the limits allow.
+        LogError: the text is not JSON, has no spans, has too many invalid values, or has more events than the limits allow.
     """
     found = Documents(text.file, limits.max_events)
     spans: list[Span] = []
