@@ -167,8 +167,8 @@ class Lines:
     def traits(self, traits: str) -> tuple[int, int, bool] | None:
         """Interpret a span's traits: its kind, status code, name prefix and selected attributes, separated by NUL characters.
 
-        Return the number of the kind, the number of the called service, and whether the call was answered. Return ``None`` if a
-        value is invalid or the traits show an earlier correction.
+        Return the number of the kind, the number of the called service, and whether the call was answered. Return ``None`` if
+        the kind is invalid, or if the traits show an earlier correction of at least one microsecond.
         """
         kind, code, name, *attributes = traits.split("\0")
         tags = dict(zip(attributes[::2], attributes[1::2], strict=True))
@@ -250,7 +250,7 @@ class Lines:
 
 
 def _is_download(line: bytes) -> bool:
-    """Guess whether a line is a whole Zipkin or Jaeger download. Parsing the line to be sure would double the reading time."""
+    """Guess whether a line is a whole Zipkin or Jaeger download, to avoid parsing it both here and in the fallback reader."""
     if len(line) <= HEAD or b'"resource' in line[:HEAD]:
         return False
     is_list = line.startswith(b"[") and line[-HEAD:].rstrip().endswith(b"]")

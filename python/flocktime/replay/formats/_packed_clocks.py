@@ -13,7 +13,7 @@ from typing import Final
 
 __all__ = ["PackedClocks"]
 
-#: The size of the LRU cache of packed clocks. A limited cache is enough, because a clock is mostly reused soon or not at all.
+#: The size of the LRU cache of packed clocks. It limits memory use. An evicted clock is packed again when it is needed.
 KEPT: Final = 4096
 
 
