@@ -14,8 +14,8 @@ its own clock if its service meets all of these conditions:
 
 In these special cases, a correction can be wrong:
 
-- If a consumer's clock is ahead and the consumer forwards messages, the receiver of those messages seems to be behind,
-  and is moved. Pass the receiver as ``--reference`` to prevent this.
+- If a consumer's clock is ahead and the consumer forwards messages, the receiver of those messages can seem to be behind,
+  and may be moved. Pass the receiver as ``--reference`` to prevent this.
 - A span close to a clock step can get the wrong correction. The risk arises if no fast call in its trace shows whether the
   span was recorded before or after the step.
 - A constant delay can look like a wrong clock. If a worker starts every job 2 s after the request, in a ``SERVER``
@@ -27,7 +27,7 @@ A worker's constant delay is normally not mistaken for clock skew in these cases
 - The client span has ``messaging.system``, or submits a job to Temporal or Google Cloud Tasks.
 
 A machine is identified by ``k8s.node.name``, then by ``host.id``, then by host name or address, and then by an instance
-id. A service that reports none of these counts as one machine.
+id. A service that reports none of these counts as one machine, unless its sessions have their own clocks.
 """
 
 from __future__ import annotations
@@ -78,7 +78,7 @@ class Correction:
         evidence: The latencies measured between processes, from which the offsets were estimated.
         names: The process name for each ``(service, address)`` pair. The address of a browser or phone is its session id.
         notes: Messages about parts of the input that were ignored.
-        is_lines: Whether all files are OTLP JSON Lines, which the compiled core rewrites as a stream.
+        is_lines: Whether the compiled core read all files as OTLP JSON Lines, and so rewrites them as a stream.
     """
 
     offsets: Offsets
@@ -155,7 +155,7 @@ class Correction:
         """Move the times of the spans of a document, and return whether any has changed."""
         spans: list[tuple[Fields, Span, int | None]] = []
         for place in found:
-            with suppress(LogError):  # Skip a span without valid ids.
+            with suppress(LogError):  # Skip a span that has no valid ids, or is in an unsupported format.
                 if isinstance(place.value, dict):
                     span = SpanReader().span(place.value, 1, place.process)
                     spans.append((place.value, span, span.end_us))

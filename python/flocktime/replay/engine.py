@@ -184,8 +184,10 @@ def _by_process(events: Sequence[Event]) -> dict[str, list[int]]:
 def causal_order(recording: Recording, readings: Sequence[int]) -> list[int]:
     """Return the indexes of all events in topological order, so that each cause precedes its effects.
 
-    The events of a process keep their own order unless the edges contradict it: a trace may say that an event happened
-    first although its process gave it a later time. Any remaining ties are broken by clock reading, then by index.
+    The events of each process keep their own order if the edges allow this for all processes. The edges may not allow it: a
+    trace may say that an event happened first although its process gave it a later time.
+
+    Any remaining ties are broken by clock reading, then by index.
 
     Raises:
         LogError: the causal edges contain a cycle.
@@ -196,7 +198,7 @@ def causal_order(recording: Recording, readings: Sequence[int]) -> list[int]:
     for edge in recording.edges:
         effects[edge.cause].append(edge.effect)
         causes_left[edge.effect] += 1
-    # The pending events of each process, in reverse order, so that ``pop`` removes the next event.
+    # The events of each process in reverse order. Finished events are popped from the end, so the last item is the next event.
     queues = {process: positions[::-1] for process, positions in _by_process(events).items()}
     ready: list[tuple[bool, int, int]] = []
 

@@ -74,7 +74,7 @@ def read_logs(
     - They are in the same directory, and that directory is listed in ``paths``.
     - They contain spans of the same trace.
     - Each file contains a single trace with several spans, and the traces share a service and are at most 24 hours apart. This
-      rule is skipped if all single-trace files together exceed ``limits.max_events``.
+      rule is skipped if all files with such a trace together exceed ``limits.max_events``.
     - The vector clocks in one file refer to events in another file, unless that file is a complete log of several processes.
 
     Args:
@@ -238,7 +238,7 @@ def joined(count: int, pairs: Iterable[tuple[int, int]]) -> list[list[int]]:
 def _links(contents: File) -> tuple[set[str], set[str]]:
     """Return the file's ``(offered, wanted)`` keys. Two files are grouped if one offers a key that the other wants.
 
-    For spans, both sets contain the trace ids.
+    For spans, both sets contain the last 16 digits of each trace id, including the ids of linked traces.
 
     For a vector-clock log, the keys are process names. A process is wanted if the log's clocks refer to more of its events than
     the log contains. The log normally offers its own processes. But a log of several processes that wants nothing is a complete
