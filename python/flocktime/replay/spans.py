@@ -49,6 +49,7 @@ _LABELS: Final = {
     None: ("starts", "ends"),
 }
 #: The edge kind for each (parent kind, child kind). All other combinations produce ``EdgeKind.PARENT``.
+#: A child with ``Span.waits`` is looked up with the kind ``None``.
 _CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
     ("CLIENT", "SERVER"): EdgeKind.REQUEST,
     ("PRODUCER", "CONSUMER"): EdgeKind.MESSAGE,
@@ -137,7 +138,7 @@ class Span:
 
 
 def is_receiving(name: str) -> bool:
-    """Return whether a consumer span's name indicates polling. Older conventions indicate polling only in the name."""
+    """Return whether a consumer span's name indicates polling. A polling span may lack an operation attribute."""
     return "receive" in name.lower() or "poll" in name.lower().split()
 
 

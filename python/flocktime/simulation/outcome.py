@@ -33,8 +33,8 @@ class Sample:
     degraded: int  #: number of honest members that are degraded
     undecided: int  #: number of honest members that are undecided
     skew_ns: int | None  #: largest offset between two synchronised members
-    p50_ns: int | None  #: median offset over all pairs of members
-    p99_ns: int | None  #: 99th percentile of the offsets over all pairs
+    p50_ns: int | None  #: median offset over all pairs of synchronised members
+    p99_ns: int | None  #: 99th percentile of the offsets over all pairs of synchronised members
     settled_skew_ns: int | None  #: skew of synchronised members that know the rates of their peers
     all_skew_ns: int | None  #: skew of all honest members, synchronised or not
     all_sd_ns: float | None  #: standard deviation of the clocks of all honest members
@@ -49,7 +49,8 @@ class Sample:
     fastest_ppm: float  #: rate error of the fastest honest oscillator
     offset_ns: int | None  #: median synchronised clock minus true time
     gap_ns: int | None  #: difference between the median clocks on the two sides of the first partition
-    accusers: int  #: number of synchronised members that report a faulty member as wrong
+    #: largest number of honest, synchronised members that report the same faulty or troubled member as wrong
+    accusers: int
     honest_accused: int  #: number of honest members that a synchronised member reports as wrong
     settled: int = 0  #: number of synchronised members that know the rates of their peers
     os_error_ns: int | None = None  #: largest distance of an OS clock from true time
@@ -97,16 +98,16 @@ class Totals:
     bytes: int  #: total size of all datagrams
     largest: int  #: size of the largest datagram, in bytes
     messages: int  #: application messages of all members
-    #: how often a clock went back after the first synchronisation, except in a joint step: must be 0
+    #: how often an honest or troubled member's clock went back after its first synchronisation, except in a joint step: must be 0
     clocks_backward: int
     clocks_backward_faulty: int  #: like ``clocks_backward``, but for faulty members
     timestamps: int  #: timestamps issued
     timestamps_backward: int  #: timestamps of any member that did not exceed its previous timestamp: must be 0
     timestamps_beyond_limit: int  #: timestamps ahead of their own member's clock by more than the drift limit
-    timestamps_failed: int  #: clock errors other than ``DriftError``
+    timestamps_failed: int  #: clock errors of honest and troubled members, other than ``DriftError``
     refused_honest: int  #: messages between synchronised honest members that were rejected by the drift limit
     jumps: int  #: clock steps
-    jumps_joined: int  #: clock steps after the first synchronisation
+    jumps_joined: int  #: clock steps of honest and troubled members after their first synchronisation
     rejected: int  #: datagrams that were not accepted
     replaced: int  #: members replaced by churn
     rounds: int = 0  #: protocol rounds of all members that are running at the end
