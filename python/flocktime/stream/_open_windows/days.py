@@ -33,7 +33,7 @@ class Days:
         #: Caches (midnight, start) for each slice number, in ticks. Both normally mean 00:00 on the slice's first day. If a
         #: change of the UTC offset repeats or skips 00:00, "midnight" is the earlier interpretation, and "start" may be later.
         self._starts: dict[int, tuple[Any, Any]] = {}
-        #: Caches the slice that was looked up last: its start, the midnight at which it ends, and its number.
+        #: Caches the slice that was looked up last: its start, the next slice's "midnight", and its number.
         self._latest: tuple[Any, Any, int] = (0, 0, 0)
 
     def __rfloordiv__(self, ticks: Any) -> int:
