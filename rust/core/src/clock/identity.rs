@@ -40,14 +40,14 @@ impl<S: TimeSource> Clock<S> {
     ///
     /// # Errors
     ///
-    /// [`ClockError::Source`] if the source cannot be read; [`ClockError::Shared`] if other
-    /// processes use the same node.
+    /// [`ClockError::Source`] if the source cannot be read; [`ClockError::Shared`] if the clock was created with
+    /// [`Clock::sharing`].
     pub fn reset(&self, reason: &str) -> Result<Timestamp, ClockError> {
         if self.state.shared().is_some() {
             return Err(ClockError::Shared { node: self.latest().node() });
         }
         let wall_us = self.source.wall_us()?;
-        // Nothing can fail from here on. The node id must be generated after the source is read, because a source written in
+        // No error is returned from here on. The node id must be generated after the source is read, because a source written in
         // Python may fork. Parent and child would otherwise get the same id.
         self.fixed_node.store(false, Ordering::Relaxed);
         if self.is_copied() {
@@ -90,7 +90,7 @@ impl<S: TimeSource> Clock<S> {
         Ok(())
     }
 
-    /// Gives the clock a new node id in a forked child. Concurrent calls are safe, because each generates its own unique id. A
+    /// Gives the clock a new node id in a forked child. Concurrent calls are safe, because each generates its own random id. A
     /// shared state keeps its node id, because parent and child share the state like any other two processes.
     fn become_child(&self) {
         if self.state.shared().is_none() {

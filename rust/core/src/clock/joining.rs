@@ -50,8 +50,8 @@ impl<S: TimeSource> Clock<S> {
     }
 
     /// Issues a timestamp, and records whether the window is still open. The check runs inside the compare-and-swap loop, so it
-    /// never misses a concurrent `now`. Two concurrent calls of this method may close the window early. The clock then has to
-    /// catch up one epoch at a time.
+    /// never misses a concurrent `now`. Two concurrent calls of this method may close the window early. Untrusted timestamps
+    /// can then raise the epoch only one step at a time.
     #[cold]
     fn now_while_joining(&self) -> Result<Timestamp, ClockError> {
         let mut physical = self.read_physical()?;
