@@ -197,7 +197,7 @@ impl TimeSource for PythonSource {
     }
 }
 
-/// Calls a Python time source once. A result that does not fit an `i64` becomes `i64::MIN` or `i64::MAX`. The clock treats both
+/// Calls a Python time source once. An `int` that does not fit an `i64` becomes `i64::MIN` or `i64::MAX`. The clock treats both
 /// values as out of range.
 pub(crate) fn wall_ns(callable: &Bound<'_, PyAny>) -> PyResult<i64> {
     let reading = callable.call0()?;

@@ -144,7 +144,8 @@ impl PySkewedSource {
     }
 }
 
-/// The time of a flock, as a source for clocks. Until the flock has synchronised, and in a forked child, it is the OS clock.
+/// The time of a flock, as a source for clocks. Without a host page, it follows its base source (normally the OS clock) until
+/// the flock has synchronised, and in a forked child.
 ///
 /// Calling it returns nanoseconds since 1970. It raises ``NotReady`` if the flock refuses timestamps until it has synchronised.
 #[pyclass(frozen, module = "flocktime._core", name = "FlockSource")]

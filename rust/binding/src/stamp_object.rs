@@ -1,7 +1,7 @@
 //! Allocates `Timestamp` objects as CPython allocates its own small objects: one allocation, no constructor call, one free.
 //!
-//! Without this module, `PyO3` would call the type's constructor and a generic destructor. That overhead is about 10 ns of a
-//! 70 ns call, so it costs more than all of the clock's logic.
+//! Without this module, `PyO3` would call the constructor of `object` and a generic destructor. That overhead was measured at
+//! about 10 ns per timestamp.
 //!
 //! The memory layout is measured on a `Timestamp` that `PyO3` created. If the layout is unexpected, for example on another
 //! interpreter, this optimisation is disabled and `PyO3` creates all objects.
@@ -36,7 +36,7 @@ static PLAIN: OnceLock<Plain> = OnceLock::new();
 
 /// A free list of memory blocks for new timestamps, 2 KiB at most. CPython has a similar free list for floats.
 ///
-/// Without the GIL, the pool is always empty. The allocator then has per-thread heaps, which are as fast as per-thread pools.
+/// Without the GIL, the pool is always empty. The allocator then has per-thread heaps, which are about as fast as this pool.
 struct Pool {
     blocks: UnsafeCell<[*mut ffi::PyObject; Self::MAX]>,
     /// The number of blocks, `0..=MAX`.
@@ -105,7 +105,7 @@ pub(crate) fn stamp(py: Python<'_>, value: Timestamp) -> Bound<'_, PyTimestamp> 
 
 #[cold]
 fn general(py: Python<'_>, value: u128) -> Bound<'_, PyTimestamp> {
-    // Panic if memory is exhausted, as `PyO3` does for return values. Raising an exception would need even more memory.
+    // Panic if memory is exhausted, as `PyO3` does when it creates a `bytes` object with `PyBytes::new`.
     Bound::new(py, PyTimestamp(Timestamp::from_u128(value)))
         .unwrap_or_else(|error| panic!("no memory for a timestamp: {error}"))
 }

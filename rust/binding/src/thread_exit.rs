@@ -3,12 +3,12 @@
 //! Up to 3.13, CPython ends a daemon thread with `pthread_exit` if the thread tries to reacquire the GIL during shutdown. This
 //! can happen in every call that may run Python code, through callbacks, destructors or the garbage collector. In glibc,
 //! `pthread_exit` unwinds the stack. Rust frames do not support this forced unwinding, so the process would abort. This module
-//! therefore parks the thread before the first Rust frame is unwound. The thread stays parked until the process ends.
+//! therefore parks the thread before any Rust cleanup code runs. The thread stays parked until the process ends.
 //! CPython 3.14 also blocks daemon threads instead of ending them.
 //!
-//! For each frame, the unwinder calls the *personality function* of the frame's language. All unwind tables of this library find
-//! that function through one pointer, which [`install`] changes. Calls into Python therefore need no individual guards, and do
-//! not become slower.
+//! For each frame that has cleanup code or catches panics, the unwinder calls the *personality function* of the frame's language.
+//! The unwind tables of this library find that function through one pointer, which [`install`] changes. Calls into Python
+//! therefore need no individual guards, and do not become slower.
 //!
 //! The build script finds the function's name, and decides whether this module is compiled: see `../personality.rs`.
 #![allow(unsafe_code, reason = "see above")]
@@ -18,7 +18,7 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 
 type Personality = unsafe extern "C" fn(c_int, c_int, u64, *mut c_void, *mut c_void) -> c_int;
 
-/// The flag `_UA_FORCE_UNWIND`, which means that the stack is being unwound by `pthread_exit`, not by a panic.
+/// The flag `_UA_FORCE_UNWIND`, which marks forced unwinding. `pthread_exit` sets this flag, and a panic does not.
 const FORCED: c_int = 8;
 
 unsafe extern "C" {
