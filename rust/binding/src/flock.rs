@@ -204,8 +204,8 @@ impl PyFlockMember {
         Ok(transit.map(|transit| (transit.ns / 1e3, transit.error_ns / 1e3)))
     }
 
-    /// Proposes a joint step to the reference time. The flock makes the step only if enough members agree. With ``dry_run``, the
-    /// step is calculated but not proposed.
+    /// Proposes a joint step to the reference time, unless this member is about to make another step. The flock makes the proposed
+    /// step only if enough members agree. With ``dry_run``, the step is calculated but not proposed.
     ///
     /// Returns the time and the size of the step in nanoseconds. If the step is refused, returns the name of the reason.
     fn order_step(&self, py: Python<'_>, dry_run: bool) -> PyResult<Order> {
@@ -255,8 +255,8 @@ fn keyring(keys: &[(u16, Vec<u8>)]) -> PyResult<Keyring> {
 
 /// Decodes the argument `anchor`. An anchor offers its OS clock as UTC, together with an error bound.
 ///
-/// With `None`, the member uses the bound that the OS reports, if any. A value of 0 or more is the bound in nanoseconds. With -1,
-/// the member is never an anchor.
+/// With `None`, a member without a custom `source` uses the bound that the OS reports, if any. A value of 0 or more is the bound
+/// in nanoseconds. With -1, the member is never an anchor.
 fn anchor_policy(anchor: Option<i64>) -> AnchorPolicy {
     match anchor.map(u64::try_from) {
         None => AnchorPolicy::Detect,
