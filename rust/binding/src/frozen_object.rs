@@ -1,9 +1,9 @@
 //! Creates objects of frozen Python classes, `uuid.UUID` and `Received`, without running their `__init__`.
 //!
-//! Their `__init__` calls `object.__setattr__` for each field, which takes longer than everything else in `to_uuid` and
-//! `extract`. This module uses the C API, because `PyO3` has no safe function for `object.__new__` and `object.__setattr__`.
-//! If those two methods were called through Python, `now().to_uuid()` and creating a `Received` would each take 1.7 times as
-//! long.
+//! Their `__init__` calls `object.__setattr__` for each field, which would slow down `to_uuid` and `extract`.
+//! This module uses the C API, because `PyO3` has no safe function for `object.__new__` and `object.__setattr__`.
+//! With safe code that calls each slot's `__set__` through Python, `now().to_uuid()` and creating a `Received` each take 1.7
+//! times as long.
 #![allow(unsafe_code, reason = "see above")]
 
 use pyo3::exceptions::PyTypeError;
