@@ -204,8 +204,8 @@ impl PyFlockMember {
         Ok(transit.map(|transit| (transit.ns / 1e3, transit.error_ns / 1e3)))
     }
 
-    /// Proposes a joint step to the reference time, unless this member is about to make another step. The flock makes the proposed
-    /// step only if enough members agree. With ``dry_run``, the step is calculated but not proposed.
+    /// Proposes a joint step to the reference time, unless this member is about to make another step. The flock makes the
+    /// proposed step only if enough members agree. With ``dry_run``, the step is calculated but not proposed.
     ///
     /// Returns the time and the size of the step in nanoseconds. If the step is refused, returns the name of the reason.
     fn order_step(&self, py: Python<'_>, dry_run: bool) -> PyResult<Order> {
