@@ -11,7 +11,7 @@ from typing import Any, Final
 
 #: Up to this many values, a simpler algorithm can be used: inserting values one by one, or sorting instead of bisecting.
 _FEW: Final = 32
-#: New values are inserted one by one only if that shifts at most this many list items. Beyond that, sorting them is faster.
+#: New values are inserted one by one only if that shifts at most this many list items. The limit bounds the insertion time.
 _MAX_MOVES: Final = 200_000
 #: If a run is shorter than this, it can be sorted together with the new values. That is faster than searching two runs.
 _MIN_RUN: Final = 1_024
@@ -72,7 +72,7 @@ def sorted_runs(samples: list[Sample], size: int) -> list[SortedRun]:
 
 
 def ranked(runs: list[SortedRun], rank: int, count: int) -> list[Any]:
-    """Return ``count`` values, starting at index ``rank`` in the sorted union of the runs. Bisection skips most values."""
+    """Return ``count`` values, starting at index ``rank`` in the sorted union of the runs. Long runs are bisected."""
     if len(runs) == 1:
         values, start, _ = runs[0]
         return values[start + rank : start + rank + count]

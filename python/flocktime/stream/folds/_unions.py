@@ -14,7 +14,7 @@ from collections.abc import Sequence
 from itertools import islice
 from typing import Any, Final
 
-#: Up to this many values per slice, computing the whole union is as fast as updating a cached count.
+#: Up to this many values per slice, computing the whole union is cheap, so the count is not cached.
 _FEW: Final = 8
 
 
