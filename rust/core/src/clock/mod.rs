@@ -294,7 +294,7 @@ impl<S: TimeSource> Clock<S> {
         Ok(self.to_physical(wall_us))
     }
 
-    /// Clamps a reading to the timestamp range, and periodically checks whether the source has jumped.
+    /// Clamps a reading to the range from zero to [`HORIZON`], and periodically checks whether the source has jumped.
     #[inline(always)]
     fn to_physical(&self, wall_us: i64) -> u64 {
         if self.jumps.is_due(wall_us) {

@@ -18,7 +18,7 @@ impl<S: TimeSource> Clock<S> {
     ///
     /// # Errors
     ///
-    /// As [`Clock::now`], and every refusal of [`merge::adopt`]. The clock is then as it was before.
+    /// As [`Clock::now`], and every refusal of [`merge::adopt`]. Nothing is then merged or issued.
     #[inline(always)] // saves 8 ns of a 68 ns call, because the large `Result` need not be copied
     pub fn update(&self, remote: Timestamp, on_drift: Option<OnDrift>, trusted: bool) -> Result<Timestamp, ClockError> {
         let physical = self.read_physical()?;
@@ -54,7 +54,8 @@ impl<S: TimeSource> Clock<S> {
     }
 
     /// Moves the clock one epoch closer to `refused`, a timestamp that was refused for being several epochs ahead. Does nothing
-    /// if the step is not allowed now.
+    /// if the step is not allowed now. Also does nothing if `refused` is more than 1,440 epochs ahead, is more than a day old, or
+    /// carries this clock's node id.
     ///
     /// Catching up gives the sender no extra power: the sender could cause the same step with a timestamp of the next epoch.
     ///

@@ -43,7 +43,8 @@ impl ClockState {
     /// would wait for it. Writing to a spare byte in the line starts the transfer without waiting. Unlike a prefetch instruction,
     /// this write needs no `unsafe`.
     ///
-    /// Two threads on one clock reach 1.5 times the throughput of a single thread with this write, and 1.2 times without it.
+    /// In free-threaded Python, two threads on one clock reached 1.5 times the throughput of a single thread with this write, and
+    /// 1.2 times without it.
     #[inline]
     pub(super) fn prefetch(&self) {
         if let Self::Own(line, _) = self {
