@@ -23,6 +23,7 @@ thread_local! {
 }
 
 /// Sets the function that this thread's pushes call at each step. Any earlier hook is replaced. The hook may wait or panic.
+/// A hook that panics is removed.
 #[cfg(feature = "failpoints")]
 pub fn set(hook: impl FnMut(Step) + 'static) {
     HOOK.set(Some(Box::new(hook)));

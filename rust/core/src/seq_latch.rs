@@ -9,7 +9,8 @@
 //! Version `v` is in copy `v & 1`. While a reader reads version `v`, the writer of `v + 2` may overwrite the same copy. That
 //! writer's stores use release ordering and come after the store of version `v + 1`. The reader's loads use acquire ordering. So
 //! if the reader has loaded any word of `v + 2`, its second check of the version finds at least `v + 1`, and it retries. A model
-//! checker verifies this (`tests/loom.rs`).
+//! checker verifies this (`tests/loom.rs`). The argument assumes one writer at a time, which [`SeqLatch::replace`] does not
+//! enforce.
 
 use crate::fork;
 use crate::sync::{AtomicU64, Ordering};
@@ -70,7 +71,7 @@ impl<const N: usize> SeqLatch<N> {
         let mut version = self.version.load(Ordering::Acquire);
         loop {
             // Select the copy with a branch instead of an index, so that the CPU can load the words speculatively before the
-            // version is known. This saves 1.5 ns of a 32 ns call.
+            // version is known.
             let words = if version & 1 == 0 { load(&self.copies[0]) } else { load(&self.copies[1]) };
             let seen = look(&words);
             let now = self.version.load(Ordering::Acquire);

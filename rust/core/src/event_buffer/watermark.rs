@@ -9,11 +9,11 @@ impl<T, S: TimeSource> EventBuffer<T, S> {
     /// The watermark. Each event that is taken out later has a greater timestamp. The watermark never goes back.
     ///
     /// By default, the buffer issues all timestamps. The watermark then has the time of the last removed event or of the previous
-    /// watermark, whichever is later. If the buffer is empty, the watermark is the current time, and this call ensures that all
-    /// later events get greater timestamps.
+    /// watermark, whichever is later. If the buffer is empty, the watermark has the time of a new timestamp from the clock, and
+    /// this call ensures that all later events get greater timestamps.
     ///
-    /// With `max_delay_us`, a new watermark is instead computed as the clock's time minus that delay. It is *pending* until the
-    /// events that were already in the buffer have been dequeued. Meanwhile, this method returns the previous watermark, or
+    /// With `max_delay_us`, a new watermark is instead set just below the clock's time minus that delay. It is *pending* until
+    /// the events that were already in the buffer have been dequeued. Meanwhile, this method returns the previous watermark, or
     /// `None` if there is none.
     ///
     /// If callers supply timestamps without a `max_delay_us`, the watermark is `None`.
