@@ -22,8 +22,8 @@ pub(crate) const MAX_JOINED_EPOCH: u16 = 15;
 /// An unused clock may accept a very high epoch from a single header. Without this limit, all other services would follow that
 /// clock, and could run out of epochs.
 pub(crate) const MAX_CATCH_UP: u16 = 1_440;
-/// A timestamp that is older than this does not trigger a catch-up. This filters out headers that contain random digits. A random
-/// time is nearly always either refused for drift or far in the past.
+/// A timestamp that is older than this does not trigger a catch-up. This filters out headers that contain random digits. With the
+/// default drift settings, a random time is nearly always either refused for drift or far in the past.
 pub(crate) const CATCH_UP_AGE_US: u64 = 86_400_000_000;
 /// An upper bound for the wait until the next epoch step. If [`wait_us`] computes a longer wait, its subtraction has wrapped
 /// around, and the wait is over. The `+ 1` allows for a thread that read the time before the latest step was recorded.

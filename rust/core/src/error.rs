@@ -70,7 +70,7 @@ pub enum ClockError {
         /// The node, which belongs to the parent.
         node: u64,
     },
-    /// All timestamps of this epoch are used up: 3.5e14 were issued within the last day that can be represented.
+    /// This epoch has too few timestamps left for the call: about 3.5e14 were issued within the last day that can be represented.
     Exhausted { epoch: u16 },
     /// The source could not be read.
     Source(SourceFailed),
