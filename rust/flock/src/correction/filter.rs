@@ -17,7 +17,7 @@ const SHORTEST_NS: u64 = 1_171_875_000;
 const LONGEST_NS: u64 = SHORTEST_NS << 5;
 const WINDOW_NS: u64 = STRETCHES as u64 * LONGEST_NS;
 /// A measured rate is ignored if its error exceeds this limit. The limit is generous, because the member averages the rates of
-/// many peers and excludes outliers. That mean is far more accurate than a single rate.
+/// its voters and excludes outliers. With many voters, that mean is normally more accurate than a single rate.
 const USABLE_RATE_ERROR: f64 = 20e-6;
 /// How far the rate of an oscillator may change by itself.
 const WANDER: f64 = 0.15e-6;
@@ -50,7 +50,8 @@ pub struct Sample {
     pub at_ns: u64,
     /// The peer's oscillator minus this member's at that moment, nanoseconds.
     pub offset_ns: i64,
-    /// The largest error of that offset if the peer told the truth, nanoseconds.
+    /// The largest error of that offset if the peer told the truth, nanoseconds. For an extrapolated sample, this is only an
+    /// estimate, because the rate may be further off than assumed.
     pub error_ns: f64,
 }
 
@@ -62,7 +63,7 @@ impl Exchange {
     /// `δ = (t3 − t0) − (t2 − t1) / (1 + rate)`, plus a margin for rate errors.
     ///
     /// Returns `None` if the exchange took too long, or if the readings are impossible: the answer precedes the message, or the
-    /// peer took longer to answer than the whole exchange lasted.
+    /// peer took longer to answer than the whole exchange lasted, even allowing for `rate` and `rate_error`.
     pub fn sample(&self, rate: f64, rate_error: f64) -> Option<Sample> {
         let elapsed = self.t3.checked_sub(self.t0).filter(|&elapsed| elapsed <= LONGEST_EXCHANGE_NS)?;
         let pause = self.t2.checked_sub(self.t1).filter(|&pause| pause <= 2 * LONGEST_EXCHANGE_NS)?;
