@@ -10,13 +10,13 @@ use crate::sync::{AtomicU64, Ordering};
 use crate::time_source::{Reading, SourceFailed, TimeSource};
 
 /// The time and limits that a flock member publishes to its clocks, normally once per round. With the default value, clocks
-/// follow the base source.
+/// do not follow the flock.
 #[derive(Clone, Copy, Debug, Default, PartialEq)]
 #[allow(clippy::struct_excessive_bools, reason = "independent bits of the shared record")]
 pub struct Guidance {
     /// The flock's time, as this member knows it.
     pub discipline: Discipline,
-    /// Whether clocks follow the discipline. Otherwise they follow the wall time of the base source.
+    /// Whether clocks follow the discipline. [`SteeredSource`] describes what they do otherwise.
     pub in_force: bool,
     /// The flock's inclusive drift limit for received timestamps, in microseconds. It can only lower a clock's own limit, unless
     /// `raises_limit` is set. A clock without a drift limit ignores this value.
@@ -148,7 +148,7 @@ pub trait GuidanceSource: Send + Sync {
     /// implementation may also return an error from `base`.
     fn guidance(&self, base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed>;
 
-    /// The drift limit of the guidance in force, as [`Guidance::limit_word`] returns it; `u64::MAX` for none.
+    /// The flock's current drift limit, as [`Guidance::limit_word`] returns it; `u64::MAX` for none.
     fn limit_us(&self) -> u64;
 
     /// The raw counter that the guidance refers to.
@@ -193,12 +193,12 @@ pub struct SteeredSource<S, G: ?Sized = Steering> {
 }
 
 impl<S: TimeSource, G: GuidanceSource + ?Sized> SteeredSource<S, G> {
-    /// Creates a source that follows `steering`, and falls back to `base` while no guidance is in force.
+    /// Creates a source that follows `steering`, and can fall back to `base` while no guidance is in force.
     pub fn new(base: S, steering: Arc<G>) -> Self {
         Self { base, steering }
     }
 
-    /// Returns the base source, which is the fallback while no guidance is in force.
+    /// Returns the base source, which is the usual fallback while no guidance is in force.
     pub fn base(&self) -> &S {
         &self.base
     }

@@ -34,7 +34,7 @@ pub trait TimeSource: Send + Sync {
     ///
     /// # Errors
     ///
-    /// [`SourceFailed`] if there is no reading. The call of the clock then fails and changes nothing.
+    /// [`SourceFailed`] if there is no reading. A clock call that needs the reading then fails and changes nothing.
     fn wall_ns(&self) -> Result<i64, SourceFailed>;
 
     /// Microseconds since 1970-01-01 UTC, rounded down.
