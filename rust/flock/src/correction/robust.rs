@@ -25,7 +25,8 @@ impl Default for GateLimits {
 
 /// The fraction of the values that a gate tries to admit, as far as its [`GateLimits`] allow.
 const MOST: f64 = 0.6;
-/// A safety factor. [`gate`] finds the width that admits the fraction [`MOST`] of the values, and multiplies it by this factor.
+/// A safety factor. [`gate`] finds the smallest width that admits more than the fraction [`MOST`] of the values, and multiplies
+/// that width by this factor.
 const MOST_MARGIN: f64 = 1.2;
 
 /// Returns an outlier filter around the median of `values`, which must not be empty.

@@ -10,12 +10,13 @@ use super::robust::{GateLimits, gate};
 /// constant divided by [`Tuning::gain`].
 const PUSH_NS: f64 = 2_000.0;
 /// The deceleration with which the flock plans to stop at its reference, in nanoseconds per round squared. See [`acceleration`]
-/// for rounds longer than a second. Without planned braking, a correction of 200 ms overshoots by 8 ms.
+/// for rounds longer than a second. Without planned braking, a large correction would overshoot.
 ///
 /// The plan relies on only a fifth of [`PUSH_NS`], because not all members brake at the same time.
 const BRAKE_NS: f64 = 400.0;
-/// The largest slew that a member aims for while it knows of members with packet version 1.1. Those members slew by at most 50
-/// ppm, and assume that a peer's slew ends after one round. At the full 50 ppm, that wrong assumption would double the skew.
+/// The largest slew that a member aims for while members with packet version 1.1 restrict the flock (see `older_near` in
+/// `tether.rs`). Those members slew by at most 50 ppm, and assume that a peer's slew ends after one round. At the full 50 ppm,
+/// that wrong assumption would cause more skew.
 const MAX_BESIDE_OLDER: f64 = 25e-6;
 /// The factor by which [`PUSH_NS`] is multiplied while the flock slews at more than twice the permitted speed.
 ///
@@ -51,7 +52,8 @@ fn wanted_slew(distance_ns: f64, tuning: &Tuning) -> f64 {
 
 /// Converts `per_round_ns` into a change of the slew per round. For example, with rounds of one second, 2,000 ns becomes 2 ppm.
 ///
-/// A longer round counts as one second, because the flock would otherwise take days to match the rate of its reference.
+/// A longer round counts as one second, because a flock with long rounds would otherwise be slow to match the rate of its
+/// reference.
 fn acceleration(per_round_ns: f64, tuning: &Tuning) -> f64 {
     per_round_ns / (tuning.round_ns as f64).min(1e9)
 }

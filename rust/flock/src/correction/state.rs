@@ -6,8 +6,8 @@ use super::{Step, Tuning};
 /// A member becomes degraded only after this many consecutive rounds far from a quorum. Likewise, it becomes alone only after
 /// this many consecutive rounds without votes.
 const LASTING_ROUNDS: u32 = 3;
-/// After a member's clock has disagreed with a quorum for this many consecutive rounds, the member trusts the quorum more than
-/// its own OS clock.
+/// After a joined member has been far from a quorum for this many consecutive rounds, it may jump forward to the quorum's time
+/// even if its own OS clock disagrees.
 const REJOIN_ROUNDS: u32 = 10;
 /// A member becomes synchronised only after at least this many consecutive rounds close to the flock.
 ///
@@ -143,7 +143,7 @@ impl StateRule {
         self.far
     }
 
-    /// Whether the member has been far from the quorum for so long that it trusts the quorum more than its own OS clock.
+    /// Whether the member has been far from the quorum for so long that it may jump forward even if its OS clock disagrees.
     pub fn rejoining(&self) -> bool {
         self.far >= REJOIN_ROUNDS
     }
