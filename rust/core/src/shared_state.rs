@@ -75,13 +75,13 @@ impl SharedState {
         self.leased.store(upper_half, Ordering::Release);
     }
 
-    /// The highest upper half that a clock has requested; zero if there is no valid request.
+    /// The upper half of the stored request, which is normally the highest request; zero if there is no valid request.
     pub fn wanted(&self) -> u64 {
         let wanted = self.wanted.load(Ordering::Acquire);
         if self.wanted_check.load(Ordering::Acquire) == wanted.wrapping_mul(MIXER) { wanted } else { 0 }
     }
 
-    /// Requests a lease that allows this timestamp. If the process is killed meanwhile, there is no valid request.
+    /// Requests a lease that allows this timestamp. If the process is killed meanwhile, there may be no valid request.
     pub fn want(&self, stamp: Timestamp) {
         let own = upper_half(stamp);
         while self.wanted() < own {
