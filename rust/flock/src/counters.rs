@@ -53,7 +53,7 @@ counters! {
     samples,
     /// Measurements whose readings contradict each other.
     impossible,
-    /// How often the oscillator of a peer or of this member has jumped.
+    /// Measurements that showed a jump of the peer's oscillator or of this member's oscillator.
     oscillator_jumps,
     /// How often this member's oscillator has gone back.
     backward_raw,

@@ -26,11 +26,12 @@ pub(crate) fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
     queue.push_back(item);
 }
 
-/// Issues nonces to unknown senders and checks their echoes. Each nonce is accepted only once.
+/// Issues nonces to unknown senders and checks their echoes. Each nonce completes at most one handshake.
 ///
-/// A sender with an address gets a *cookie*: a MAC over its address, its ids and the time, as in TCP's SYN cookies (RFC 4987). So
-/// a flood of requests takes no memory: only cookies that were echoed are remembered. A header has no source address, so its
-/// sender gets a random nonce instead, called an *offer*. The offer is remembered with the ids that the sender claims.
+/// A sender with an address gets a *cookie*: a MAC over its address, its node id, its incarnation and the time, as in TCP's SYN
+/// cookies (RFC 4987). So a flood of requests takes no memory: only cookies that were echoed are remembered. A header has no
+/// source address, so its sender gets a random nonce instead, called an *offer*. The offer is remembered with the ids that the
+/// sender claims.
 #[derive(Clone)]
 pub(crate) struct Handshakes {
     mac: Hmac<Sha256>,
@@ -82,8 +83,9 @@ impl Handshakes {
         new
     }
 
-    /// Computes the cookie for the sender of this packet. `verified` is the number of processes verified at this address so far.
-    /// It is part of the MAC, so verifying a new process invalidates all earlier cookies for the address.
+    /// Computes the cookie for the sender of this packet. `verified` is the number of processes verified at this address, and
+    /// restarts at zero if the peer is forgotten. The number is part of the MAC, so verifying a new process invalidates the
+    /// address's current cookies.
     pub(crate) fn cookie(&self, from: SocketAddr, packet: &Packet, verified: u64, round: u64) -> u64 {
         let mut mac = self.mac.clone();
         match from.ip() {

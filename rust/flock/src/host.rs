@@ -13,7 +13,7 @@ pub struct OsTime {
     /// The error bound, nanoseconds, if the operating system reports that its clock is synchronised to UTC.
     pub error_ns: Option<u64>,
     /// How long the computer has been suspended since boot, in nanoseconds, or zero if that is unknown. The OS clock includes
-    /// that time, but the oscillator does not.
+    /// that time. On Linux, the oscillator does not.
     pub slept_ns: u64,
 }
 
