@@ -231,7 +231,8 @@ def find_correction(
         paths: A list of trace files or directories, which are analysed together. Do not pass a pipe, because
             ``Correction.write`` reads the files again.
         reference: A service, process, host or Kubernetes node whose clocks are correct. By default the majority is trusted.
-        limits: Size limits. With ``None``, OTLP JSON Lines may have any size, and other formats have the default ``Limits``.
+        limits: Size limits. With ``None``, the default ``Limits`` apply. However, the compiled backend then reads input of
+            any size if all files are regular files in OTLP JSON Lines format.
         on_read: A progress callback. It receives the size in bytes of each chunk that was read.
 
     Returns:

@@ -21,7 +21,7 @@ Condition = Literal["honest", "troubled", "faulty"]
 
 @dataclass(frozen=True, slots=True)
 class Sample:
-    """A measurement of the flock at one instant. Most fields cover only the honest members (see ``Condition``).
+    """A measurement of the flock at one instant. Most fields exclude the faulty members (see ``Condition``).
 
     To judge accuracy, compare ``true_error_us`` of the timestamps with ``os_error_ns`` and ``os_spread_ns`` of the OS clocks.
     ``intervals_missed`` counts the error bounds that do not contain true time.

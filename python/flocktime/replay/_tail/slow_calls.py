@@ -97,7 +97,8 @@ def slow_calls(paths: Sequence[FilePath], *, limits: Limits | None = None, on_re
 
     Args:
         paths: A list of trace files or directories.
-        limits: Size limits. With ``None``, OTLP JSON Lines may have any size, and other formats have the default ``Limits``.
+        limits: Size limits. With ``None``, the default ``Limits`` apply. However, the compiled backend then reads input of
+            any size if all files are regular files in OTLP JSON Lines format.
         on_read: A progress callback. It receives the size in bytes of each chunk that was read.
 
     Returns:
