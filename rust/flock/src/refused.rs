@@ -29,7 +29,7 @@ pub struct RefusedSender {
 pub(crate) struct RefusedSenders(Vec<RefusedSender>);
 
 impl RefusedSenders {
-    /// Counts a refused datagram. If a new sender does not fit, the least recently refused sender is evicted. However, a current
+    /// Counts a refused datagram. If a new sender does not fit, the entry with the oldest `round` is evicted. However, a current
     /// partner is evicted only if all entries are partners, so that a flood of unknown senders cannot push out all partners.
     pub(crate) fn add(&mut self, address: SocketAddr, refusal: Refusal, round: u64, partners: &Partners) {
         if let Some(known) = self.0.iter_mut().find(|sender| sender.address == address) {

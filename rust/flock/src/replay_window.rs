@@ -20,7 +20,7 @@ pub const WIDTH: u64 = u128::BITS as u64;
 /// ```
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReplayWindow {
-    /// The largest number admitted; 0 if there is none.
+    /// The largest number that counts as received; 0 if there is none.
     latest: u64,
     /// A bitmap in which bit `i` is set if the number `latest - i` counts as received.
     seen: u128,
@@ -58,7 +58,7 @@ impl ReplayWindow {
         self.admit(sequence)
     }
 
-    /// The largest number admitted so far; 0 if there is none.
+    /// The largest number that was admitted or passed to [`ReplayWindow::since`]; 0 if there is none.
     pub const fn latest(&self) -> u64 {
         self.latest
     }

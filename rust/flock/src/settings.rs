@@ -30,17 +30,20 @@ pub struct Settings {
     pub node: u64,
     /// A new value for each start. It distinguishes a restarted member from its former process.
     pub incarnation: u64,
-    /// The member's identity, which is stable across restarts. Peers with the same origin share a vote, whatever their node ids.
+    /// The member's identity in votes. Peers with the same origin share a vote, whatever their node ids. To keep its identity
+    /// across restarts, a member must use the same origin again.
     pub origin: u64,
     /// The keys that sign and verify packets.
     pub keyring: Keyring,
-    /// The largest number of requests per round. A member that suspects its own clock may briefly exceed this limit.
+    /// The largest number of requests per round. A member that suspects its own clock may exceed this limit, normally for only a
+    /// few rounds.
     pub fanout: usize,
     /// The number of partners, which are asked in turn.
     pub view: usize,
     /// Whether the member corrects its clock. Otherwise it only measures and reports.
     pub steer: bool,
     /// Whether the clock refuses to issue timestamps before the first synchronisation. Otherwise it follows the OS clock.
+    /// If `steer` is false, the clock stops refusing after the first round.
     pub refuse_until_ready: bool,
     /// Whether the member's OS clock counts as UTC.
     pub anchor: AnchorPolicy,
