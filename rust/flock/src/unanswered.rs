@@ -10,7 +10,7 @@ const MAX_GAP_ROUNDS: u64 = 32;
 pub(crate) struct Unanswered {
     /// The rounds of the first and the latest request.
     rounds: Option<(u64, u64)>,
-    /// The nonce of the latest request, or `None` if that request has already looped back to this member.
+    /// The nonce of the latest request. `None` before the first request, or if the latest request has looped back to this member.
     awaited: Option<u64>,
     /// The number of consecutive requests that have looped back to this member.
     returned: u32,

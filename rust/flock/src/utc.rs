@@ -17,7 +17,7 @@ pub(crate) const DRIFT: f64 = DRIFT_PPB as f64 / 1e9;
 /// The assumed maximum age of an estimate when a peer sends it, in rounds. The error bound allows for drift during that time.
 const AGE_ROUNDS: f64 = 2.0;
 /// The safety factor for the error of a peer's oscillator offset. The filter extrapolates that offset at the peer's measured
-/// rate, and allows for only two standard errors of the rate. That is too little for a bound on UTC.
+/// rate, and allows for only two standard errors of the rate, plus a little wander. That is too little for a bound on UTC.
 const CAUTION: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -93,7 +93,8 @@ impl Utc {
     }
 }
 
-/// Returns the OS clock as an estimate of UTC, if this member is an anchor. `os` was read at most `late_ns` after `now`.
+/// Returns the OS clock as an estimate of UTC, if this member is an anchor and the error is at most [`MAX_UTC_ERROR_NS`].
+/// `os` was read at most `late_ns` after `now`.
 pub(crate) fn own_estimate(policy: AnchorPolicy, os: &OsTime, late_ns: u64, now: Now) -> Option<Measured> {
     let error_ns = match policy {
         AnchorPolicy::Detect => os.error_ns,
