@@ -25,8 +25,8 @@ const NEAR_NS: f64 = 10e6;
 /// The upper limit for remembered numbers of hosts, members and clocks. It is the default number of partners, plus this member. A
 /// member of a large flock may hear more peers, but the excess varies randomly.
 pub(super) const MAX_COUNTED: usize = 17;
-/// The largest fraction by which a [`UsualCount`] decays per round. At this rate, the count halves in about 19 hours. A flock
-/// that has shrunk permanently therefore stops looking partitioned eventually.
+/// The largest fraction by which a [`UsualCount`] decays per round. At this rate, the count halves in about 19 hours. If a
+/// flock shrinks permanently, its smaller size therefore eventually counts as usual.
 const FADING: f64 = 1e-5;
 /// The number of rounds in which a [`UsualCount`] rises from zero to the observed count. It rises slowly because a rolling update
 /// briefly doubles the number of members, and the end of the update must not look like a partition.
@@ -39,7 +39,7 @@ pub(super) struct Heard {
     pub(super) hosts: usize,
     /// The number of members, including this member.
     pub(super) members: usize,
-    /// Whether more than a quarter of the known partners have fallen silent.
+    /// Whether more than a quarter of the known partners have fallen silent. The total includes this member.
     pub(super) has_lost_partners: bool,
     /// Whether many partners do not answer. See `Partners::are_many_silent`.
     pub(super) are_many_silent: bool,

@@ -1,7 +1,7 @@
 //! [`Split`]: reunites members that disagree and have no quorum, for example after one of three machines was paused.
 //!
 //! A member always jumps to a peer's time, and never directly to the OS clocks. The peer's time is already in use, so a bad time
-//! server cannot choose the target. The OS clocks only decide whether the member or the peer has to move.
+//! server cannot introduce a new time. The OS clocks only decide which member has to move, and to which peer's time.
 //!
 //! In this module, `flock_ns` (the flock's time) and the returned jumps are relative to this member's disciplined clock.
 
@@ -20,7 +20,7 @@ const BACK_ROUNDS: u16 = 60;
 const DOUBTFUL_ROUNDS: u16 = 300;
 /// For up to this many rounds, `Split::lead_ns` keeps its value if the flock suddenly seems less far ahead of its reference. The
 /// cause may be that this member was paused and has fallen behind. It then needs the old value to recognise the peers that kept
-/// running.
+/// running. A round counts only if this member has joined and hears a peer that steers its clock.
 const FORGET_ROUNDS: u16 = 120;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -40,6 +40,7 @@ impl Split {
     ///
     /// - It is at most [`CONFIRM_NS`] ahead of every OS clock and of the reference.
     /// - It is as far ahead of the reference as the flock was before the split, and more than [`FAR_NS`] ahead of this member.
+    ///   This applies only if the flock was more than [`CONFIRM_NS`] ahead of the reference.
     ///
     /// The target is the eligible peer that is furthest ahead, after skipping the first `max_faulty` peers as possible liars. If
     /// there are too few peers for that, none is skipped, but the jump must exceed [`FAR_NS`] and wait for [`DOUBTFUL_ROUNDS`].
