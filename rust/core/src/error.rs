@@ -70,7 +70,8 @@ pub enum ClockError {
         /// The node, which belongs to the parent.
         node: u64,
     },
-    /// This epoch has too few timestamps left for the call: about 3.5e14 were issued within the last day that can be represented.
+    /// This epoch has too few timestamps left for the batch. That happens only at the end of the last representable day, which
+    /// holds about 3.5e14 timestamps.
     Exhausted { epoch: u16 },
     /// The source could not be read.
     Source(SourceFailed),

@@ -75,13 +75,15 @@ impl SharedState {
         self.leased.store(upper_half, Ordering::Release);
     }
 
-    /// The upper half of the stored request, which is normally the highest request; zero if there is no valid request.
+    /// Returns the [`upper_half`] for which a clock has requested a lease, or zero if there is no valid request. If there are
+    /// several requests, this is normally the highest.
     pub fn wanted(&self) -> u64 {
         let wanted = self.wanted.load(Ordering::Acquire);
         if self.wanted_check.load(Ordering::Acquire) == wanted.wrapping_mul(MIXER) { wanted } else { 0 }
     }
 
-    /// Requests a lease that allows this timestamp. If the process is killed meanwhile, there may be no valid request.
+    /// Requests a lease that allows this timestamp. If the process is killed during this call, both this request and the previous
+    /// request may be lost.
     pub fn want(&self, stamp: Timestamp) {
         let own = upper_half(stamp);
         while self.wanted() < own {

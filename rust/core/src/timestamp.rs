@@ -118,8 +118,8 @@ impl Timestamp {
         mixed ^ (mixed >> 32)
     }
 
-    /// Returns the bits with the node id cleared. The epoch, the physical time and the counter remain, which are the fields
-    /// that a clock advances.
+    /// Returns the bits with the node id cleared. This leaves the fields that a clock advances: the epoch, the physical time and
+    /// the counter.
     #[inline]
     pub(crate) const fn without_node(self) -> u128 {
         self.0 & !NODE_MASK

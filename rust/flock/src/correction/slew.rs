@@ -14,9 +14,9 @@ const PUSH_NS: f64 = 2_000.0;
 ///
 /// The plan relies on only a fifth of [`PUSH_NS`], because not all members brake at the same time.
 const BRAKE_NS: f64 = 400.0;
-/// The largest slew that a member aims for while members with packet version 1.1 restrict the flock (see `older_near` in
-/// `tether.rs`). Those members slew by at most 50 ppm, and assume that a peer's slew ends after one round. At the full 50 ppm,
-/// that wrong assumption would cause more skew.
+/// The largest slew that a member aims for while the flock must stay compatible with members of packet version 1.1 (see
+/// `older_near` in `tether.rs`). Those members slew by at most 50 ppm, and wrongly assume that a peer's slew ends after one
+/// round. That assumption causes skew, which grows with the slew, so this limit is only half of their maximum.
 const MAX_BESIDE_OLDER: f64 = 25e-6;
 /// The factor by which [`PUSH_NS`] is multiplied while the flock slews at more than twice the permitted speed.
 ///
