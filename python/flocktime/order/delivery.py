@@ -90,11 +90,11 @@ class Log:
         expected: the greatest position that may be pushed next. It is normally ``MAX_POSITION``. If the full buffer rejects
             the log's next message, ``expected`` becomes that message's position, so that no later message can overtake it.
         held: how many of its messages wait for others.
-        held_bytes: the total size of the held messages.
+        held_bytes: the sum of ``Held.size`` over its held messages.
         first: the head of the linked list of unapplied messages, if the log has lanes.
         moved_at: approximately when the log last advanced. This time is updated only when the buffer reads the clock.
         standstill: the start and end of the latest period in which the log was idle for longer than ``max_wait``.
-        start: the position before the first new message that has arrived.
+        start: the position just before the first message that arrived, ignoring messages that were replayed after a restart.
         replayed: while old messages are replayed after a restart, the position of the latest replayed message. It is 0 if there
             is no replay, or once the replay has reached the saved position.
         warnings: the kinds of warnings that have been logged.

@@ -27,7 +27,8 @@ class Held:
         delivery: the message; ``None`` after its release.
         unmet: the names and positions of the dependencies that were not applied when the message arrived. The last entry is
             examined first, and is removed once it is applied.
-        dependency: the name of the log or lane that the message waits for now; ``None`` if all are applied or after the release.
+        dependency: the name of the log or lane that the message waits for now. It is ``None`` once all dependencies are
+            applied or the message is released.
         size: the size of the message in bytes, capped at half of the buffer's ``max_bytes``.
         due: when the wait times out. The buffer may extend the wait, for example while an awaited log is still advancing.
         since: when the message arrived. ``since`` and ``due`` are 0 if it arrived without unmet dependencies.

@@ -16,8 +16,8 @@ __all__ = ["LONGEST_S", "PATIENCE_S", "SHORTEST_S", "Poll"]
 #: A fixed pause would either add latency to short waits, or put load on the database during long waits.
 SHORTEST_S: Final = 0.001
 LONGEST_S: Final = 0.05
-#: The pause grows by this factor, up to ``LONGEST_S``. A new waiter resets it to ``SHORTEST_S``.
-#: So a pause lasts at most ``SHORTEST_S`` plus a quarter of the sum of the earlier pauses.
+#: The pause grows by this factor, up to ``LONGEST_S``. A new waiter resets the pause to ``SHORTEST_S``.
+#: The factor is small to keep latency low: a pause lengthens a wait by at most a quarter, plus ``SHORTEST_S``.
 GROWTH: Final = 1.25
 #: Another waiter replaces the reader once a single read has been running, or has been overdue, for this many seconds.
 #: If a ``Progress`` has no ``read`` function, each waiter initially sleeps for up to this long before it checks again.

@@ -28,7 +28,7 @@ Waker = Callable[[], object]
 
 #: ``_limit_memory`` starts to forget lanes only once this many positions are stored.
 MANY: Final = 1_000
-#: The maximum number of positions that ``_limit_memory`` examines per call, which spreads a sweep over several calls.
+#: The maximum number of positions that ``_limit_memory`` examines per call. The limit helps to keep calls short.
 EXAMINED: Final = 100
 #: The maximum number of unknown log names to warn about, because clients can send arbitrary names.
 MAX_WARNINGS: Final = 10

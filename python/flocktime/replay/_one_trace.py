@@ -84,7 +84,7 @@ class OneTrace:
     def _only(self, value: Any) -> Any:
         """Return ``value`` without the spans of other traces, or ``None`` if it contains no span of the selected trace.
 
-        Trace ids are compared by their lower 64 bits. Lists and objects that contain no span of the trace may be removed too.
+        Nested lists and objects without a span of the trace may be removed too. Trace ids are compared by their lower 64 bits.
         """
         if isinstance(value, list):
             return [part for each in value if (part := self._only(each)) is not None] or None

@@ -19,7 +19,8 @@ from flocktime.replay.recording import Limits
 
 T = TypeVar("T")
 
-#: The size on disk, in bytes, from which the fast path is worthwhile. Smaller files can qualify too, if they are compressed.
+#: The total size on disk, in bytes, from which the fast path is worthwhile. Either reader is fast enough for smaller inputs,
+#: unless they are large after decompression (see ``is_long``).
 LONG: Final = 1 << 20
 #: The maximum number of files for the compiled reader, which stores a file's index in two bytes.
 MAX_FILES: Final = 65_535

@@ -194,9 +194,9 @@ class Clocks:
     def fastest_messages(self, known: Placed) -> float:
         """Score a placement by the corrected latencies of its fastest one-way messages. A lower score is more plausible.
 
-        Each (sender, receiver) pair of clocks adds the absolute value of its lowest latency, including the margins that ``seen``
-        adds. A pair is skipped if the sample has fewer than ``MIN_CALLS`` of its messages, or if the two clocks also exchange
-        calls with responses.
+        Each (sender, receiver) pair of clocks adds the absolute value of its lowest latency to the score. The latencies include
+        the error margins from ``seen``. A pair is skipped if the sample has fewer than ``MIN_CALLS`` of its messages, or if the
+        two clocks also exchange calls with responses.
         """
         total = 0.0
         for clock, segments in known.items():
@@ -232,8 +232,8 @@ class Clocks:
     def _placements(self, clocks: set[str]) -> list[Placed]:
         """Return candidate placements (sets of corrections). Each assumes that a different clock is right.
 
-        The first placement trusts the clock in ``clocks`` with the most partners in ``answered``. Each alternative trusts one of
-        the clocks that the first placement corrects.
+        Among ``clocks``, the first placement trusts the clock that exchanges answered calls with the most partners. Each
+        alternative trusts one of the clocks that the first placement corrects.
         """
 
         def weight(clock: str) -> tuple[int, int, str]:
