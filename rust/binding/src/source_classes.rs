@@ -144,8 +144,10 @@ impl PySkewedSource {
     }
 }
 
-/// The time of a flock, as a source for clocks. Without a host page, it follows its base source (normally the OS clock) until
-/// the flock has synchronised, and in a forked child.
+/// The time of a flock, as a source for clocks.
+///
+/// If the member has a host page, this is the source of the page's clock. Otherwise, this source falls back to its base source
+/// (normally the OS clock) before the flock has synchronised, and also in a forked child.
 ///
 /// Calling it returns nanoseconds since 1970. It raises ``NotReady`` if the flock refuses timestamps until it has synchronised.
 #[pyclass(frozen, module = "flocktime._core", name = "FlockSource")]

@@ -72,7 +72,10 @@ def sorted_runs(samples: list[Sample], size: int) -> list[SortedRun]:
 
 
 def ranked(runs: list[SortedRun], rank: int, count: int) -> list[Any]:
-    """Return ``count`` values, starting at index ``rank`` in the sorted union of the runs. Long runs are bisected."""
+    """Return ``count`` values, starting at index ``rank`` in the sorted union of the runs.
+
+    If there are several runs with many values, bisection narrows the search, so that fewer values must be sorted.
+    """
     if len(runs) == 1:
         values, start, _ = runs[0]
         return values[start + rank : start + rank + count]

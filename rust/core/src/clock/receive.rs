@@ -18,7 +18,7 @@ impl<S: TimeSource> Clock<S> {
     ///
     /// # Errors
     ///
-    /// As [`Clock::now`], and every refusal of [`merge::adopt`]. Nothing is then merged or issued.
+    /// The errors of [`Clock::now`] and [`merge::adopt`]. A call that fails merges nothing and issues no timestamp.
     #[inline(always)] // saves 8 ns of a 68 ns call, because the large `Result` need not be copied
     pub fn update(&self, remote: Timestamp, on_drift: Option<OnDrift>, trusted: bool) -> Result<Timestamp, ClockError> {
         let physical = self.read_physical()?;
@@ -54,8 +54,8 @@ impl<S: TimeSource> Clock<S> {
     }
 
     /// Moves the clock one epoch closer to `refused`, a timestamp that was refused for being several epochs ahead. Does nothing
-    /// if the step is not allowed now. Also does nothing if `refused` is more than 1,440 epochs ahead, is more than a day old, or
-    /// carries this clock's node id.
+    /// if the previous epoch step was too recent. The timestamp is ignored unless it is from another node, at most 1,440 epochs
+    /// ahead, and at most a day old.
     ///
     /// Catching up gives the sender no extra power: the sender could cause the same step with a timestamp of the next epoch.
     ///
