@@ -66,8 +66,9 @@ class _Found(NamedTuple):
     """The result of ``read_edges``. Processes are identified by number instead of by name.
 
     Attributes:
-        common: pairs of related files. The first file of each trace is paired with each other file that contains a span of
-            the trace or a consumer's link to it. Each part of a split trace (see ``divided``) counts as a separate trace.
+        common: pairs of indexes that connect related files. Files are related if they contain spans of the same trace, or if a
+            consumer in one file links to a trace in the other. Each part of a split trace (see ``divided``) counts as a
+            separate trace.
         events: the number of events, except in the unusual traces that the compiled core passes to Python.
         orphans: the number of spans whose parent was not found, except in the unusual traces.
         moved: the number of spans whose times were changed by an earlier clock correction, except in the unusual traces.
@@ -102,9 +103,9 @@ def summarise(
 ) -> list[tuple[list[str], Summary]]:
     """Summarise each recording in files of OTLP lines, however large they are.
 
-    The files of a folder form one recording, as do files with spans of the same trace, unless those spans are too far apart in
-    the input. When there are several recordings, the result omits any recording whose files are rejected by ``is_wanted`` or
-    need the fallback reader.
+    The files of a folder form one recording. Files with spans of the same trace also form one recording, unless those spans are
+    too far apart in the input. When there are several recordings, the result omits any recording whose files are rejected by
+    ``is_wanted`` or need the fallback reader.
 
     Raises:
         Unsuited: the fast path cannot read the files together, so the caller must use the fallback reader.
@@ -199,8 +200,8 @@ class _Edges(Lines):
 
     def read(self) -> bytes:
         piece = super().read()
-        # This search misses a key that is split between two pieces. That is acceptable, because sessions only matter if
-        # there are at least two, so the key occurs more than once.
+        # This search misses a key that is split between two pieces. That is acceptable, because one match is enough.
+        # Sessions matter only if there are at least two, and the key then occurs more than once.
         self.mentions_sessions = self.mentions_sessions or f'"{_SESSION}"'.encode() in piece
         return piece
 

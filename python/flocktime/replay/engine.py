@@ -184,8 +184,8 @@ def _by_process(events: Sequence[Event]) -> dict[str, list[int]]:
 def causal_order(recording: Recording, readings: Sequence[int]) -> list[int]:
     """Return the indexes of all events in topological order, so that each cause precedes its effects.
 
-    The events of each process keep their own order if the edges allow this for all processes. The edges may not allow it: a
-    trace may say that an event happened first although its process gave it a later time.
+    The events of each process normally keep their own order. But the edges take priority: a trace may show that an event
+    happened first although its process gave it a later time. Such a conflict can also reorder the events of other processes.
 
     Any remaining ties are broken by clock reading, then by index.
 

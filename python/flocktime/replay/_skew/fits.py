@@ -40,8 +40,8 @@ CLUSTER_NS: Final = 1_000_000
 #: for clock steps and drift.
 MAX_SCATTER_NS: Final = 15_000_000
 #: An offset is normally estimated as the middle of its possible range. But a queue or a streamed response can make that range
-#: *wide*: wider than its distance from zero. A nonzero estimate of a constant offset then stays within this distance of the end
-#: that is nearer to zero. For example, a range of 10 to 50 ms gives an estimate of 12 ms.
+#: *wide*: wider than its distance from zero. A nonzero estimate of a constant offset then stays within ``WIDE_RANGE_NS`` of the
+#: end that is nearer to zero. For example, a range of 10 to 50 ms gives an estimate of 12 ms.
 WIDE_RANGE_NS: Final = 2_000_000
 #: A server stall, such as a garbage collection pause, is assumed to be shorter than this. A stall can look like a clock offset.
 MAX_STALL_NS: Final = 1_000_000_000
@@ -321,7 +321,7 @@ def _are_restless(lines: Sequence[_Line], end_ns: float) -> bool:
 def is_blamed(segment: Segment, partners: Iterable[Sequence[tuple[float, float, float]]]) -> bool:
     """Return whether more partners support a correction than contradict it, or no partner contradicts it.
 
-    Calls count only in the period from the first to the last call that supports the correction.
+    A call is ignored if it is earlier than the first supporting call, or later than the last supporting call.
 
     Args:
         segment: the correction.

@@ -243,7 +243,10 @@ class _Group:
 
 
 def named(evidence: Evidence, name: str) -> list[str]:
-    """Return the processes whose name, clock or alias equals ``name``. Raise ``ValueError`` if there are none."""
+    """Return the processes whose name, clock or alias equals ``name``. Raise ``ValueError`` if there are none.
+
+    The aliases of a process are its service, host, machine and session.
+    """
     known = {process: (process, each.clock, *each.aliases) for process, each in evidence.processes.items()}
     if found := [process for process, names in known.items() if name and name in names]:
         return found

@@ -17,7 +17,7 @@ from flocktime.replay._skew.messages import NO_RESPONSE, Messages
 from flocktime.replay._skew.offsets import Offsets, milliseconds
 
 #: An estimated correction is not exact. So a correction that puts calls out of order may be adjusted instead of being dropped.
-#: This value limits the size of an adjustment, or its median size if the adjustment differs from call to call.
+#: This is the limit for such an adjustment. If the adjustment varies from call to call, the limit applies to its median size.
 MAX_ADJUSTMENT_NS: Final = RESPONSE_TOLERANCE_NS
 #: The safety margin of an adjustment. Times are read in whole microseconds, so a latency that is adjusted to exactly zero could
 #: still be slightly negative.

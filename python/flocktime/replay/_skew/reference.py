@@ -50,7 +50,11 @@ def _tied_to(clocks: Clocks, right: set[str]) -> set[str]:
 
 
 def _count_contradictions(clocks: Clocks, placed: Placed) -> int:
-    """The number of pairs in which most responses, or at least ``MIN_CALLS`` requests, are out of order after the corrections."""
+    """Return the number of (sender, receiver) pairs of clocks whose sampled calls contradict the corrections.
+
+    A pair counts if at least ``MIN_CALLS`` requests are clearly out of order after the corrections. It also counts if most of
+    its calls have a response that is clearly out of order.
+    """
     count = 0
     for clock, segments in placed.items():
         for partner in clocks.partners[clock] & placed.keys():

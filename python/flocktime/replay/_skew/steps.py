@@ -15,8 +15,8 @@ from flocktime.replay._skew.fits import CLUSTER_NS, RESPONSE_TOLERANCE_NS, Segme
 
 #: The penalty factor for a clearly negative request latency, because a request cannot arrive before it was sent.
 EARLY_REQUEST_WEIGHT: Final = 100
-#: A call clearly belongs on one side of a step if the costs of the two sides differ by at least this much. That corresponds to a
-#: factor of about 150 between latencies that are well above ``CLUSTER_NS``.
+#: A call clearly belongs on one side of a step if the costs of the two sides differ by at least this much. For example, a latency
+#: of 15 s costs about this much more than a latency of 100 ms.
 CLEAR_COST: Final = 5000
 #: The weight of a call between processes that share a clock. The weight is small, because the call's latencies do not show
 #: whether it happened before or after a clock step. The call only helps to keep its client and its server on the same side of the

@@ -254,7 +254,10 @@ def _are_rivals(doubtful: dict[str, list[Segment]]) -> bool:
 def _moved_suspects(
     moves: dict[str, list[Segment]], offsets: dict[Pair, Differences], wrong: dict[Pair, Differences]
 ) -> list[Suspect]:
-    """Return the processes whose largest correction could explain an inversion, in descending order of explained inversions."""
+    """Return the processes in ``moves`` whose clock error could explain an inversion. Those that explain the most come first.
+
+    The segment with the largest correction decides whether a clock counts as ahead or behind.
+    """
     suspects = []
     for process, segments in moves.items():
         segment = max(segments, key=lambda segment: abs(segment.by_ns))

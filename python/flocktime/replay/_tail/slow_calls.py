@@ -97,8 +97,8 @@ def slow_calls(paths: Sequence[FilePath], *, limits: Limits | None = None, on_re
 
     Args:
         paths: A list of trace files or directories.
-        limits: Size limits. With ``None``, the default ``Limits`` apply. However, the compiled backend then reads input of
-            any size if all files are regular files in OTLP JSON Lines format.
+        limits: Size limits. With ``None``, the compiled backend reads OTLP JSON Lines of any size, provided that all inputs
+            are regular files in that format. In other cases, ``None`` selects the default ``Limits``.
         on_read: A progress callback. It receives the size in bytes of each chunk that was read.
 
     Returns:

@@ -74,7 +74,7 @@ def read_logs(
     - They are in the same directory, and that directory is listed in ``paths``.
     - They contain spans of the same trace.
     - Each file contains a single trace with several spans, and the traces share a service and are at most 24 hours apart. This
-      rule is skipped if all files with such a trace together exceed ``limits.max_events``.
+      rule is skipped if the total number of events in all files with one multi-span trace exceeds ``limits.max_events``.
     - The vector clocks in one file refer to events in another file, unless that file is a complete log of several processes.
 
     Args:
