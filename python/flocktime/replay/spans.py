@@ -138,7 +138,10 @@ class Span:
 
 
 def is_receiving(name: str) -> bool:
-    """Return whether a consumer span's name indicates polling. A polling span may lack an operation attribute."""
+    """Return whether a consumer span's name indicates polling.
+
+    The name is checked because a polling span may lack an attribute such as ``messaging.operation``.
+    """
     return "receive" in name.lower() or "poll" in name.lower().split()
 
 

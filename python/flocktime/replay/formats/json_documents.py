@@ -164,7 +164,7 @@ class JsonText:
         """Yield the remaining documents.
 
         If a list of objects is truncated, or malformed after its first line, its elements are normally read as separate
-        documents. A list that is cut inside a literal such as ``true`` counts as malformed, not as truncated.
+        documents. This recovery can fail if the text ends in the middle of a literal such as ``true``.
         """
         is_in_list = False
         cut = 0

@@ -62,8 +62,8 @@ _KNOWN: Final = (
 def is_log_line(value: dict[str, Any]) -> bool:
     """Return whether a JSON object is treated as an ordinary log record instead of a span.
 
-    An object is a log record if its ``level`` is a string or if it has a key in ``_OF_LOGS``, even if it has a trace id. An
-    object with none of the keys in ``_OF_SPANS`` is also a log record.
+    An object with a ``message``, a ``msg`` or a string ``level`` is a log record, even if it has a trace id.
+    An object with none of the keys in ``_OF_SPANS`` is also a log record.
     """
     has_level = isinstance(value.get("level"), str)  # SigNoz uses a numeric "level" for the depth of a span.
     return has_level or bool(value.keys() & _OF_LOGS) or not value.keys() & _OF_SPANS
