@@ -14,7 +14,8 @@ use flocktime_core::Timestamp;
 
 use crate::host::Host;
 
-/// How long a member pauses after stepping back, in nanoseconds. The new epoch begins in the first round after this pause.
+/// How long a member pauses after stepping back, in nanoseconds. It tries to begin the new epoch in the first round after
+/// this pause.
 const PAUSE_NS: u64 = 500_000_000;
 /// For this many rounds after the pause, a member checks whether it still needs to begin a new epoch. One attempt is not enough,
 /// because it can fail while a host page renews its lease.
@@ -76,7 +77,7 @@ impl NewEpoch {
 }
 
 /// Begins epoch `epoch + 1`. It merges the earliest timestamp of the new epoch, as if another node had sent it. Unlike
-/// incrementing the epoch, the merge is idempotent: it has no effect if a received message has already begun that epoch.
+/// incrementing the epoch, the merge is idempotent: the epoch stays the same if a received message has already begun it.
 fn begin_after(epoch: u16, own_node: u64, host: &impl Host) {
     if let Some(next) = epoch.checked_add(1)
         && let Ok(earliest) = Timestamp::new(0, 0, own_node ^ 1, next)
