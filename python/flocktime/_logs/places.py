@@ -67,7 +67,7 @@ class Place(NamedTuple):
     def is_quotation(self) -> bool:
         """Whether the timestamp follows a character that suggests a value in a message: ``=``, ``/``, ``(`` or ``'``.
 
-        This applies only to the kinds ``"first"`` and ``"end"``.
+        The result is false unless ``kind`` is ``"first"`` or ``"end"``.
         """
         return self.kind in ("first", "end") and self.where[-1] in "=/('"
 

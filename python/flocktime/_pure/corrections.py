@@ -12,7 +12,7 @@ if TYPE_CHECKING:
 
     from flocktime._common.corrections import Correction
 
-#: The minimum number of votes for stepping a clock. With fewer votes, an offset can only be corrected by slewing.
+#: The minimum number of votes that ``correction`` needs to step a clock. With fewer votes, it can only slew the clock.
 QUORUM: Final = 3
 INFINITE: Final = float("inf")
 
