@@ -77,7 +77,7 @@ impl NewEpoch {
 }
 
 /// Begins epoch `epoch + 1`. It merges the earliest timestamp of the new epoch, as if another node had sent it. Unlike
-/// incrementing the epoch, the merge is idempotent: the epoch stays the same if a received message has already begun it.
+/// incrementing the epoch, the merge is idempotent: if the clock is already in the new epoch, it stays in that epoch.
 fn begin_after(epoch: u16, own_node: u64, host: &impl Host) {
     if let Some(next) = epoch.checked_add(1)
         && let Ok(earliest) = Timestamp::new(0, 0, own_node ^ 1, next)

@@ -39,7 +39,7 @@ pub(super) struct Heard {
     pub(super) hosts: usize,
     /// The number of members, including this member.
     pub(super) members: usize,
-    /// Whether more than a quarter of the known partners have fallen silent. The total includes this member.
+    /// Whether more than a quarter of the known partners have fallen silent, counting this member as one more partner.
     pub(super) has_lost_partners: bool,
     /// Whether many partners do not answer. See `Partners::are_many_silent`.
     pub(super) are_many_silent: bool,

@@ -1,9 +1,9 @@
 //! [`Setback`]: the automatic step back, which begins no epoch.
 //!
-//! Timestamps never go back, so after a setback of 8 s they stand still for 8 s, and only their counter advances. Meanwhile they
-//! are ahead of every member's clock, by an amount called the *lead*. Members raise their drift limit by the lead, because they
-//! would otherwise refuse each other's timestamps. A member that starts during this time learns the lead from its peers, or from
-//! its host page if all peers have restarted.
+//! Timestamps never go back, so after a setback of 8 s they normally stand still for 8 s, and only their counter advances.
+//! Meanwhile they are ahead of every member's clock, by an amount called the *lead*. Members raise their drift limit by the lead,
+//! because they could otherwise refuse each other's timestamps. A member that starts during this time learns the lead from its
+//! peers, or from its host page if all peers have restarted.
 //!
 //! A bad time server may have caused the setback. Once that server has recovered, the OS clocks return to the flock's former
 //! time, and a member that restarts issues its first timestamps with that time. These timestamps are ahead of the flock too. So

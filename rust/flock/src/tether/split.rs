@@ -20,7 +20,7 @@ const BACK_ROUNDS: u16 = 60;
 const DOUBTFUL_ROUNDS: u16 = 300;
 /// For up to this many rounds, `Split::lead_ns` keeps its value if the flock suddenly seems less far ahead of its reference. The
 /// cause may be that this member was paused and has fallen behind. It then needs the old value to recognise the peers that kept
-/// running. A round counts only if this member has joined and hears a peer that steers its clock.
+/// running. These rounds are counted only while this member has joined and hears a non-monitoring peer.
 const FORGET_ROUNDS: u16 = 120;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -39,8 +39,8 @@ impl Split {
     /// conditions:
     ///
     /// - It is at most [`CONFIRM_NS`] ahead of every OS clock and of the reference.
-    /// - It is as far ahead of the reference as the flock was before the split, and more than [`FAR_NS`] ahead of this member.
-    ///   This applies only if the flock was more than [`CONFIRM_NS`] ahead of the reference.
+    /// - Before the split, the flock was more than [`CONFIRM_NS`] ahead of the reference. The peer has kept about the same lead,
+    ///   and is more than [`FAR_NS`] ahead of this member.
     ///
     /// The target is the eligible peer that is furthest ahead, after skipping the first `max_faulty` peers as possible liars. If
     /// there are too few peers for that, none is skipped, but the jump must exceed [`FAR_NS`] and wait for [`DOUBTFUL_ROUNDS`].
