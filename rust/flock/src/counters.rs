@@ -23,8 +23,8 @@ macro_rules! counters {
 counters! {
     /// Datagrams and headers received.
     received,
-    /// Accepted: not a replay, and from a sender that has proven its liveness by echoing a nonce. If this member has keys, the
-    /// packet is also signed.
+    /// Accepted packets. A packet is accepted only if it is not a replay, and its sender has proven its liveness by echoing a
+    /// nonce. If this member has keys, the packet must also be signed.
     accepted,
     /// Refused: an invalid length or content.
     malformed,

@@ -18,7 +18,7 @@ const OFFER_ROUNDS: u64 = 32;
 /// The length limit of queues that unknown senders can fill.
 const MAX_QUEUE: usize = 1024;
 
-/// Adds an item, in place of the oldest one if the queue is full.
+/// Appends an item. If the queue is full, the oldest item is dropped first.
 pub(crate) fn push_bounded<T>(queue: &mut VecDeque<T>, item: T) {
     if queue.len() == MAX_QUEUE {
         queue.pop_front();
@@ -83,9 +83,10 @@ impl Handshakes {
         new
     }
 
-    /// Computes the cookie for the sender of this packet. `verified` is the number of processes verified at this address, and
-    /// restarts at zero if the peer is forgotten. The number is part of the MAC, so verifying a new process invalidates the
-    /// address's current cookies.
+    /// Computes the cookie for the sender of this packet.
+    ///
+    /// `verified` counts the processes that have proven their liveness at this address, and restarts at zero if the peer is
+    /// forgotten. The count is part of the MAC, so accepting a new process invalidates the address's current cookies.
     pub(crate) fn cookie(&self, from: SocketAddr, packet: &Packet, verified: u64, round: u64) -> u64 {
         let mut mac = self.mac.clone();
         match from.ip() {
@@ -101,7 +102,7 @@ impl Handshakes {
         nonce.max(1) // a nonce is never zero
     }
 
-    /// Remembers the nonce that the reply to this packet carries.
+    /// Records that this member sends `nonce` as an offer in its reply to `packet`.
     pub(crate) fn offer(&mut self, nonce: u64, packet: &Packet, sent_ns: u64, round: u64) {
         push_bounded(&mut self.offers, Offer { nonce, ids: packet.ids(), sent_ns, round });
     }

@@ -10,7 +10,7 @@ use crate::correction::HostClock;
 pub struct OsTime {
     /// Nanoseconds since 1970.
     pub wall_ns: i64,
-    /// The error bound, nanoseconds, if the operating system reports that its clock is synchronised to UTC.
+    /// The error bound, in nanoseconds. It is `None` unless the operating system reports that its clock is synchronised to UTC.
     pub error_ns: Option<u64>,
     /// How long the computer has been suspended since boot, in nanoseconds, or zero if that is unknown. The OS clock includes
     /// that time. On Linux, the oscillator does not.
@@ -31,7 +31,8 @@ impl OsTime {
 
 /// The environment of a [`Machine`](crate::Machine): the operating system and a hybrid logical clock, or a simulation of both.
 pub trait Host {
-    /// The free-running oscillator H, nanoseconds. If it goes back, the machine drops its measurements.
+    /// Reads the oscillator (the raw monotonic clock), in nanoseconds. If the reading goes back, the machine discards its
+    /// measurements.
     fn raw_ns(&self) -> u64;
     /// The OS clock.
     fn os(&self) -> OsTime;
@@ -44,6 +45,6 @@ pub trait Host {
     fn node(&self) -> Option<u64> {
         None
     }
-    /// Merges the timestamp of an accepted packet. It is `trusted` if the packet was signed.
+    /// Merges the timestamp of an accepted packet into the clock. `trusted` is true if the packet was signed.
     fn merge(&self, remote: Timestamp, trusted: bool);
 }

@@ -1,8 +1,9 @@
 //! The keys that sign packets.
 //!
-//! The tag of a packet is HMAC-SHA-256 (RFC 2104, FIPS 198-1) over all bytes before it, truncated to its first 128 bits
-//! (NIST SP 800-107). It proves that a holder of the key wrote these bytes, at some time, for some receiver. Replays are detected
-//! separately, by the [`ReplayWindow`](crate::replay_window::ReplayWindow) and by the echoed nonces.
+//! A packet ends with its signature, called the *tag*. The tag is the HMAC-SHA-256 (RFC 2104, FIPS 198-1) of all preceding bytes,
+//! truncated to the first 128 bits (NIST SP 800-107). It proves that a holder of the key wrote these bytes, but not when or for
+//! which receiver. Replays are detected separately, by the [`ReplayWindow`](crate::replay_window::ReplayWindow) and by the echoed
+//! nonces.
 
 use hmac::{Hmac, KeyInit, Mac};
 use sha2::Sha256;
@@ -43,7 +44,7 @@ impl Keyring {
         Some(ring)
     }
 
-    /// Writes key id and tag into an encoded packet. Both are zero without keys.
+    /// Signs an encoded packet in place by writing the key id and the tag. An empty keyring sets both fields to zero.
     ///
     /// # Panics
     ///

@@ -2,8 +2,8 @@
 
 use serde::Deserialize;
 
-/// How a round corrects the clock. A flock runs with `Tuning::default()`, except for the length of a round and the drift limit.
-/// Scenarios of the simulator may also set the others.
+/// The parameters of each round's clock correction. A real flock uses the defaults for all fields except `round_ns` and
+/// `max_drift_ns`. A simulator scenario may also set the other fields.
 #[derive(Clone, Copy, Debug, PartialEq, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Tuning {
@@ -23,35 +23,39 @@ pub struct Tuning {
     pub rate_leak: f64,
     /// Replaces `rate_gain` during the first rounds in which the peers' rates are known.
     pub rate_gain_settling: f64,
-    /// The fraction of the distance from the reference that the shared slew aims to remove in one round.
+    /// The gain of the slew towards the reference. At 0.01, a member aims to remove up to 1 % of the remaining distance per
+    /// round.
     pub utc_gain: f64,
-    /// The smallest gate, nanoseconds. Smaller differences are noise.
+    /// The minimum width of the gate, in nanoseconds. A smaller difference between a vote and the median counts as noise.
     pub gate_min_ns: f64,
     /// The largest gate of a member that has joined and has at least two voters, in nanoseconds.
     pub gate_max_ns: f64,
-    /// The limit for widening the gate to admit most votes, in nanoseconds. It applies once the member has joined. The gate can
-    /// still exceed this width if the votes are noisy. The default is roughly how far the halves of a partitioned flock drift
-    /// apart in ten minutes.
+    /// A member widens its gate until the gate admits most votes. Once the member has joined, this widening stops at a width of
+    /// `gate_reach_ns` nanoseconds.
+    ///
+    /// Noisy votes can still make the gate wider. The default is roughly how far the halves of a partitioned flock drift apart in
+    /// ten minutes.
     pub gate_reach_ns: f64,
-    /// The largest phase slew of a clock that is not in use, because its member has not joined yet or is degraded.
+    /// The largest phase slew while the member has not joined yet or is degraded. In both cases, timestamps do not follow the
+    /// member's disciplined clock.
     pub slew_joining: f64,
-    /// The largest phase slew of a clock that is in use.
+    /// The largest phase slew of a member that has joined and is not degraded.
     pub slew_joined: f64,
     /// The largest rate correction.
     pub rate_max: f64,
     /// The largest slew towards the reference.
     pub utc_max: f64,
-    /// The weight of a member's own reference in its slew. At 0.1, the member aims for 90 % of the flock's common slew plus 10 %
-    /// of the slew that its own reference requires.
+    /// The weight of a member's own estimate when the flock slews towards its reference. At 0.1, the member aims for a mix: 90 %
+    /// is the members' mean slew without outliers, and 10 % is the slew that its own estimate of the reference requires.
     pub utc_share: f64,
     /// A member that has not joined may jump instead of slewing if its offset exceeds this many nanoseconds.
     pub jump_joining_ns: f64,
     /// A member that has joined may jump instead of slewing if it is behind by more than this many nanoseconds. A member that has
     /// long disagreed with a quorum uses `gate_max_ns` as the threshold instead.
     pub jump_joined_ns: f64,
-    /// The drift limit: how far apart members may be and still count as one flock, nanoseconds.
+    /// The drift limit, in nanoseconds: how far apart the members' clocks may be and still count as one flock.
     pub max_drift_ns: f64,
-    /// A member becomes synchronised if it stays within this offset of the flock for ten rounds, nanoseconds.
+    /// A member becomes synchronised if its clock stays within this many nanoseconds of the flock's time for ten rounds.
     pub close_ns: f64,
 }
 
