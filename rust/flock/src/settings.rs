@@ -1,4 +1,4 @@
-//! [`Settings`]: how a machine is configured.
+//! [`Settings`]: the configuration of a flock member.
 
 use crate::correction::Tuning;
 
@@ -23,7 +23,7 @@ pub enum AnchorPolicy {
     },
 }
 
-/// The configuration of a machine. [`Settings::new`] gives the defaults.
+/// The configuration of a member's protocol state machine. [`Settings::new`] returns the defaults.
 #[derive(Clone, Debug)]
 pub struct Settings {
     /// The node id of the clock, 48 bits.
@@ -38,20 +38,20 @@ pub struct Settings {
     /// The largest number of requests per round. A member that suspects its own clock may exceed this limit, normally for only a
     /// few rounds.
     pub fanout: usize,
-    /// The number of partners, which are asked in turn.
+    /// The number of *partners*, which are the peers that the member polls in turn.
     pub view: usize,
     /// Whether the member corrects its clock. Otherwise it only measures and reports.
     pub steer: bool,
-    /// Whether the clock refuses to issue timestamps before the first synchronisation. Otherwise it follows the OS clock.
-    /// If `steer` is false, the clock stops refusing after the first round.
+    /// If true, the clock refuses to issue timestamps until the first synchronisation. If false, the clock follows the OS clock
+    /// until then. When `steer` is off, the refusal lasts only until the end of the first round.
     pub refuse_until_ready: bool,
     /// Whether the member's OS clock counts as UTC.
     pub anchor: AnchorPolicy,
     /// Whether the member may propose or support an automatic step to the reference, based on its own evidence. Even if this is
     /// false, the member follows the flock's steps and an operator's orders.
     pub auto_step: bool,
-    /// The lowest value to which a synchronised member tightens its drift limit, in nanoseconds. If `tuning.max_drift_ns` is
-    /// lower, it is used instead.
+    /// A synchronised member tightens its drift limit, but not below this many nanoseconds. This setting is capped at
+    /// `tuning.max_drift_ns`.
     pub min_drift_ns: f64,
     /// The parameters of the control loop.
     pub tuning: Tuning,
