@@ -17,7 +17,7 @@ _ENVELOPE: Final = re.compile(
     rb'\s*\{[^\[]{0,2000}"(?:data|entries|events|hits|logs|records|results)"\s*:\s*\[\s*(?=\{)'
 )
 _INDENTED: Final = re.compile(rb'\s*(?=\{\r?\n\s+")')
-#: Recognises JSON Lines, in which the first value ends on the first line, and another line follows.
+#: Detects JSON Lines. It matches if the first line seems to end a JSON value, and the second line seems to begin another.
 _SECOND_LINE: Final = re.compile(rb"[^\n]*[^\s\[{,]\r?\n[^\s\],]")
 #: The text between two elements. It includes brackets, because a paginated export can contain one array for each page.
 _BETWEEN: Final = re.compile(r"[\s,\[\]]*")

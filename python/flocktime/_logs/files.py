@@ -37,7 +37,8 @@ _UNREADABLE: Final = {
     rb"LPKSHHRH": "it is a binary journal. Pass the output of 'journalctl --file FILE'",
     rb"\x7fELF|SQLite format 3\0|\x89PNG|\xff\xd8\xff": BINARY,
 }
-#: The beginning of a file in a wide encoding: a byte-order mark, or ASCII characters between zero bytes.
+#: Maps patterns for a file's first bytes to its encoding, UTF-16 or UTF-32. Each pattern matches either a byte-order mark, or
+#: ASCII characters that are padded with zero bytes.
 _WIDE: Final = {
     rb"\xff\xfe\0\0|\0\0\xfe\xff": "utf-32",
     rb"\xff\xfe|\xfe\xff": "utf-16",
@@ -137,7 +138,7 @@ class _Rewound(io.RawIOBase):
 
 
 def _decoded(chunks: Iterator[bytes]) -> Iterable[bytes]:
-    """Convert a wide encoding to UTF-8, and leave all others as they are."""
+    """Convert UTF-16 and UTF-32 to UTF-8, and remove a byte-order mark. Other encodings are not converted."""
     first = next(chunks)
     if remedy := _by_beginning(_UNREADABLE, first):
         raise UnreadableLog(remedy)
