@@ -60,7 +60,7 @@ class Place(NamedTuple):
 
     @property
     def is_named(self) -> bool:
-        """Whether this is the line's field ``flocktime``."""
+        """Whether this place is a top-level JSON or logfmt field named ``flocktime``."""
         return self.kind in ("json", "logfmt") and self.where == (NAME,)
 
     @property
@@ -74,8 +74,11 @@ class Place(NamedTuple):
     def described(self) -> tuple[str, str, int]:
         """Return the arguments ``kind``, ``name`` and ``number`` for ``keys_in_place``.
 
-        For a field, ``number`` is the nesting depth. For ``"first"`` and ``"end"``, it is the byte before the timestamp. It is 0
-        if the returned kind is ``"start"`` or ``"unknown"``.
+        The meaning of ``number`` depends on the returned ``kind``:
+
+        - ``"json"`` or ``"logfmt"``: the nesting depth of the field.
+        - ``"first"`` or ``"end"``: the value of the byte before the timestamp.
+        - ``"start"`` or ``"unknown"``: always 0.
         """
         if self.kind in ("first", "end"):
             return self.kind, self.where[0], ord(self.where[-1])
@@ -113,7 +116,10 @@ def time_of(key: bytes) -> int:
 
 
 def gaps(marks: bytes) -> Iterator[tuple[int, int]]:
-    """The start and the end of each run of lines without a key. ``marks`` has the first byte of each line's key."""
+    """Yield the index range ``(start, end)`` of each run of lines without a key.
+
+    ``marks`` contains one byte per line, which is a space if the line has no key. For example, ``b"0  0"`` yields ``(1, 3)``.
+    """
     return (gap.span() for gap in re.finditer(b"  *", marks))
 
 

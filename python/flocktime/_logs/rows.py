@@ -137,7 +137,8 @@ def stamp_names(rows: Sequence[Fields]) -> list[str]:
 def described(fields: Fields, stamps: Iterable[str], paths: Iterable[str]) -> tuple[str, str, str]:
     """Return a row's source, its time, and the first line of its text.
 
-    If a field in ``stamps`` contains a timestamp, that timestamp is returned as the text.
+    ``stamps`` and ``paths`` are the results of ``stamp_names`` and ``time_paths``. If a field named in ``stamps`` contains a
+    flocktime timestamp, that timestamp is returned instead of the text.
     """
     source = " ".join([fields[name] for name in _SOURCE_NAMES if name in fields])
     times = times_of(fields)

@@ -10,22 +10,23 @@ from typing import Final
 from flocktime._logs.places import KEY_BYTES, ZERO_KEY, time_of
 from flocktime._logs.wrappers import NO_WRAPPER, Prefix, Wrapper
 
-#: Limits the memory for a record that may still be selected. A record with more lines than this can lose its earlier lines.
+#: A filter buffers a record until it knows whether to keep the record. To limit memory use, a record with more lines than this
+#: can lose its earlier lines.
 _MAX_HELD: Final = 100_000
 
 
 class Between:
     """Keeps the lines from ``since_us`` to ``until_us``, both inclusive, and the lines whose time is unknown.
 
-    Some earlier lines are kept too, because they may show a crash within the range. The output of a crash often contains no time.
-    It then gets the key of its source's last record, even if the crash happened much later.
+    The output of a crash often contains no time, so it is treated as a continuation of the previous record. For example, a
+    service logs a record at 09:00 and crashes at 12:00. Its traceback is sorted at 09:00, so a range from 11:00 would miss it.
 
-    So the filter finds each source's last record before the range, and keeps that record's continuation lines. This applies only
-    if the file has no wrapper, or if the wrapper is a line prefix without a time.
+    The filter therefore also keeps the continuation lines of each source's last record before the range. This applies only if
+    the file has no wrapper, or if the wrapper is a line prefix without a time.
 
     Args:
-        wrappers: the wrapper of each file, keyed by the text before the first ``" | "`` in its lines. Omit the files that were
-            last modified before the range, because they cannot contain a crash within the range.
+        wrappers: maps each file's label to its wrapper. The label is the text before the first ``" | "`` in a merged line. Omit
+            the files that were last modified before the range, because they cannot contain a crash within the range.
     """
 
     def __init__(self, since_us: float, until_us: float, wrappers: Mapping[bytes, Wrapper]) -> None:
@@ -86,7 +87,7 @@ def matching(batches: Iterable[bytes], matches: Callable[[bytes], object]) -> It
             if key == ZERO_KEY:
                 kept += [line for line in lines if matches(line[KEY_BYTES:])]
                 continue
-            if key != latest:  # otherwise the record began in the previous batch
+            if key != latest:  # A record can span batches, so reset the state only when the key changes.
                 latest, is_kept, held = key, False, []
             for line in lines:
                 held.append(line)

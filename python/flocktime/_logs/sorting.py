@@ -42,8 +42,9 @@ class Sorter:
         self._waiting_bytes = 0
         self._files = ExitStack()
         self._file: IO[bytes] | None = None
-        #: Where each run begins in the file, and the last key of the last run.
+        #: The byte offset in the file at which each run begins.
         self._starts: list[int] = []
+        #: The key of the last line in the last run.
         self._last_key = b""
 
     def __enter__(self) -> Self:
@@ -102,14 +103,14 @@ class Sorter:
         runs = [_Run(file, start, end, self._window_bytes) for start, end in spans]
         while runs := [run for run in runs if run.refill()]:
             limit, limiting = min((run.last_key, index) for index, run in enumerate(runs))
-            # The limiting run may have unread lines with the key ``limit``. To keep the sort stable, later runs hold back their
-            # lines with that key.
+            # The window of ``runs[limiting]`` ends with the key ``limit``, and more lines with that key may still be on disk.
+            # A stable sort must emit those lines first, so later runs hold back their own lines with that key.
             parts = [run.take(limit, inclusive=index <= limiting) for index, run in enumerate(runs)]
             yield sort_keyed(b"".join(parts))
 
 
 class _Run:
-    """Reads a run through a window of whole lines."""
+    """A buffered reader for one sorted run. Its buffer, the *window*, contains only whole lines."""
 
     def __init__(self, file: IO[bytes], start: int, end: int, window_bytes: int) -> None:
         self._file, self._position, self._end, self._window_bytes = file, start, end, window_bytes
