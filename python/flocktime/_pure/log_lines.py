@@ -12,11 +12,10 @@ _NO_KEY = b" " * _KEY
 
 
 def keys_in_place(block: bytes, _kind: str, _name: str, _number: int, /) -> tuple[bytes, list[tuple[int, bytes]]]:
-    """Look for a timestamp at the same ``Place`` in each line. Return a column of the keys found, and the undecided lines.
+    """Look for a timestamp at the same ``Place`` in each line. The last three arguments come from ``Place.described()``.
 
-    The arguments after the block are the result of ``Place.described()``. An undecided line may contain a timestamp, and is
-    returned with its index. This backend has no fast path, so it returns a blank column and leaves all candidate lines for the
-    caller to parse.
+    Return a column of the keys found, and ``(index, line)`` for each line that the caller must still parse. This backend has no
+    fast path, so it returns a blank column and every line that may contain a timestamp.
     """
     lines = block.split(b"\n")
     return _NO_KEY * len(lines), [(index, line) for index, line in enumerate(lines) if b"Z_" in line or b"00" in line]

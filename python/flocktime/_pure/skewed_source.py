@@ -29,7 +29,8 @@ class SkewedSource(OwnSource):
     """A time source that simulates clock skew by adding a constant offset and a rate error to a base source.
 
     The rate error accumulates from the moment the source is created. It also affects the simulated oscillator (``raw_ns``), so
-    a flock on this source measures it. Monotonic time comes unchanged from the base source. All methods are thread-safe.
+    a flock on this source measures the rate error. Monotonic time comes unchanged from the base source. All methods are
+    thread-safe.
 
     Args:
         offset: The constant error, in seconds or as a ``timedelta``, at most 100 years. A positive offset means ahead.
@@ -53,7 +54,7 @@ class SkewedSource(OwnSource):
         *,
         source: ManualSource | SkewedSource | None = None,
     ) -> None:
-        if not abs(number("ppm", ppm)) <= 1_000_000:  # false for NaN too
+        if not abs(number("ppm", ppm)) <= 1_000_000:  # Unlike ``>``, this form also rejects NaN.
             raise ValueError(f"ppm must be from -1000000 to 1000000, got {short_repr(ppm)}")
         self._offset_ns = seconds_us("offset", offset, negative=True) * 1000
         self._ppm = float(ppm)

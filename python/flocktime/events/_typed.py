@@ -1,4 +1,4 @@
-"""Makes the backend's buffer generic in its event type, without adding a call to ``push``, ``pop`` or ``drain``."""
+"""Makes the backend's buffer generic in its event type, without wrapping ``push``, ``pop`` or ``drain`` at run time."""
 
 from __future__ import annotations
 
@@ -12,7 +12,8 @@ __all__ = ["Event", "TypedBuffer"]
 if TYPE_CHECKING:
     from datetime import timedelta
 
-    import typing_extensions  # Type checkers bundle this module. `typing.TypeVar` has no `default` before Python 3.13.
+    # `typing.TypeVar` has no `default` before Python 3.13, so use this backport, which type checkers bundle.
+    import typing_extensions
 
     from flocktime._backend import Timestamp
 

@@ -18,7 +18,7 @@ MAX_AGE_S: Final = 10.0
 
 
 class Report(NamedTuple):
-    """The content of ``PAGE.status``. Times are monotonic, because the OS clock may be the problem."""
+    """The content of ``PAGE.status``. The two times use the monotonic clock, because the OS clock may be wrong."""
 
     status: FlockStatus
     written_s: float
