@@ -1,4 +1,4 @@
-"""``correction``: how a member of a flock corrects its clock once a second, as a pure function."""
+"""The pure function ``correction`` calculates how a flock member corrects its clock each second."""
 
 from __future__ import annotations
 
@@ -101,12 +101,12 @@ def correction(
 
 
 def _flock_gate(offsets: Sequence[float], synchronised: bool, limit_ns: float) -> tuple[float, float]:
-    """Return the middle offset, and the gate: the distance from the middle beyond which a clock is an outlier.
+    """Return the median offset and the gate. A clock is an outlier if its distance from the median exceeds the gate.
 
-    With too few clocks, the middle is this clock, and the gate is the drift limit.
+    If there are too few clocks for a useful median, return 0 (this clock's own offset) and the drift limit.
     """
     if len(offsets) < (QUORUM if synchronised else QUORUM + 1):
-        return 0.0, limit_ns  # too few for a median
+        return 0.0, limit_ns
     if synchronised:
         return _gate(offsets, 50e3, 1e6, reach=250e3, tie=1e6)
     return _gate(offsets, 50e3, limit_ns, reach=INFINITE, tie=INFINITE)
@@ -132,8 +132,8 @@ def _gate(values: Sequence[float], narrowest: float, widest: float, *, reach: fl
 
 
 def _mean(values: Sequence[float], middle: float, gate: float) -> float:
-    """Return the mean of the values within ``gate`` of ``middle``. These always include ``middle`` itself."""
-    total, count = 0.0, 0  # not sum(), which rounds differently since Python 3.12
+    """Return the mean of the values that are within ``gate`` of ``middle``. ``middle`` must be one of the values."""
+    total, count = 0.0, 0  # avoid sum(), because its rounding of floats changed in Python 3.12
     for value in values:
         if abs(value - middle) <= gate:
             total += value - middle
@@ -142,7 +142,7 @@ def _mean(values: Sequence[float], middle: float, gate: float) -> float:
 
 
 def _agreed_rate(rates: list[float], own: float, synchronised: bool) -> float:
-    """The rate correction after this round."""
+    """Return this clock's new rate correction, by moving its current correction ``own`` towards the flock's mean rate."""
     if not rates:
         return own
     rates.append(own)
@@ -153,7 +153,7 @@ def _agreed_rate(rates: list[float], own: float, synchronised: bool) -> float:
 
 
 def _median(ordered: Sequence[float]) -> float:
-    """The median; 0.0 without values."""
+    """Return the median of a sorted sequence, or 0.0 if the sequence is empty."""
     half = len(ordered) // 2
     if not ordered:
         return 0.0

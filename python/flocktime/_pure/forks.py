@@ -1,4 +1,4 @@
-"""Counts the forks between the first process and this one, and renews locks in forked children."""
+"""Track the fork generation, which increases by one in each forked child, and replace the locks that a child inherits."""
 
 from __future__ import annotations
 

@@ -39,7 +39,7 @@ print("survived")
 
 
 class _Timex(ctypes.Structure):
-    """The used part of Linux's ``struct timex``, and room for the rest."""
+    """Linux's ``struct timex``. The trailing fields, which this module does not use, are declared as padding."""
 
     _fields_ = (
         ("modes", ctypes.c_uint),
@@ -66,7 +66,7 @@ def kernel_clock() -> Reading | None:
     global _refused
     if sys.platform != "linux" or _adjtimex is None:
         return None
-    answer = _Timex()  # with modes of zero the call changes nothing
+    answer = _Timex()  # the ``modes`` field is 0, so ``adjtimex`` only reads the clock
     state = _adjtimex(ctypes.byref(answer)) if _survives_asking() else -1
     _refused = state < 0
     if _refused:
@@ -76,7 +76,7 @@ def kernel_clock() -> Reading | None:
     is_synchronised = state < _TIME_ERROR and not answer.status & _STA_UNSYNC
     if not is_synchronised or answer.maxerror < 0 or not _is_stated(answer):
         return wall_ns, None
-    # The last summand is the resolution of the reading.
+    # Add one ``unit_ns`` to allow for the resolution of the reading.
     error_ns = answer.maxerror * 1000 + abs(answer.offset) * unit_ns + unit_ns
     return wall_ns, (grown(error_ns, 1_000_000_000, KERNEL_DRIFT_PPB), False, "system")
 
@@ -113,19 +113,23 @@ def _is_stated(answer: _Timex) -> bool:
 
 
 def _survives_asking() -> bool:
-    """Return whether ``adjtimex`` is known not to kill this process. Return ``False`` if that cannot be tested."""
+    """Return whether it is safe to call ``adjtimex``, or ``False`` if that cannot be tested.
+
+    The call is unsafe if a seccomp filter would kill this process for making it.
+    """
     global _is_allowed
     if _is_allowed is None:
         if _prctl is not None and _prctl(_PR_GET_SECCOMP, 0, 0, 0, 0) == 0:
-            return True  # not cached, because a filter may be installed later
+            return True  # there is no seccomp filter; do not cache this result, because a filter may be installed later
         _is_allowed = _other_survives()
     return _is_allowed
 
 
 def _other_survives() -> bool:
-    import subprocess  # imported late, because it is slow to import and most processes have no filter
+    import subprocess  # imported late, because it is slow to import and most processes have no seccomp filter
 
-    if getattr(sys, "frozen", False):  # `sys.executable` is the application, which would start a second time.
+    # In a frozen application, ``sys.executable`` is not a Python interpreter. Running it would start the application again.
+    if getattr(sys, "frozen", False):
         return False
     command = [sys.executable, "-I", "-S", "-c", _PROBE]
     try:
