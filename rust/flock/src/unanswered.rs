@@ -4,8 +4,8 @@
 /// partners and lost partners are normally polled at shorter intervals.
 const MAX_GAP_ROUNDS: u64 = 32;
 
-/// A run of requests to one address without an accepted reply. For example, the peer is down, or the address is
-/// this member's own.
+/// Tracks consecutive requests to one address that have received no accepted reply. That happens, for example, if the peer is
+/// down, or if the address belongs to this member itself.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Unanswered {
     /// The rounds of the first and the latest request.

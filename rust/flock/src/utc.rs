@@ -12,12 +12,14 @@ use crate::settings::{AnchorPolicy, Settings};
 
 /// An estimate that was forwarded more than this many times is ignored.
 const MAX_HOPS: u8 = 8;
-/// The largest drift of an oscillator.
+/// The largest assumed rate error of an oscillator, in seconds per second.
 pub(crate) const DRIFT: f64 = DRIFT_PPB as f64 / 1e9;
 /// The assumed maximum age of an estimate when a peer sends it, in rounds. The error bound allows for drift during that time.
 const AGE_ROUNDS: f64 = 2.0;
-/// The safety factor for the error of a peer's oscillator offset. The filter extrapolates that offset at the peer's measured
-/// rate, and allows for only two standard errors of the rate, plus a little wander. That is too little for a bound on UTC.
+/// The safety factor applied to the uncertainty of a peer's oscillator offset.
+///
+/// The filter's own uncertainty is too optimistic for a bound on UTC. When the filter extrapolates the offset, it assumes that
+/// the peer's measured rate is wrong by at most two standard errors, plus a small margin for changes of the rate.
 const CAUTION: f64 = 2.0;
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -45,7 +47,7 @@ struct Told {
 /// What an anchor claims about UTC, directly or through others.
 struct Claim {
     hops: u8,
-    /// The best estimate, for the slew.
+    /// The best estimate of UTC's offset from this member's disciplined clock. It is used for the slew.
     estimate: Measured,
     /// The range that contains UTC if the claim is correct. It is used for the error bound.
     span_ns: (f64, f64),
@@ -125,8 +127,10 @@ fn heard_estimate(process: &Process) -> Option<(u8, Measured)> {
     (anchor.hops <= MAX_HOPS && error_ns <= MAX_UTC_ERROR_NS).then_some((anchor.hops, estimate))
 }
 
-/// Returns the range of UTC minus this member's disciplined clock, assuming that the peer's latest packet was correct. The time
-/// since that packet is measured on the peer's oscillator, because the peer's disciplined clock may have been corrected since.
+/// Returns the lower and upper bounds of UTC's offset from this member's disciplined clock.
+///
+/// The bounds assume that the peer's latest packet was correct. The packet's age is measured on the peer's oscillator, because
+/// the peer's disciplined clock may have been corrected in the meantime.
 fn heard_span_ns(process: &Process, now: Now, round_ns: f64) -> Option<(f64, f64)> {
     let (anchor, oscillator) = (process.latest.anchor?, process.filter.estimate(now.h_ns)?);
     let age_ns = now.h_ns.wrapping_add_signed(oscillator.offset_ns).saturating_sub(process.latest.tx_h_ns);

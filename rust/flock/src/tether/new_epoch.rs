@@ -14,8 +14,8 @@ use flocktime_core::Timestamp;
 
 use crate::host::Host;
 
-/// How long a member pauses after stepping back, in nanoseconds. It tries to begin the new epoch in the first round after
-/// this pause.
+/// The pause between a step back and the new epoch, in nanoseconds. A member tries to begin the new epoch in the first round
+/// after this pause.
 const PAUSE_NS: u64 = 500_000_000;
 /// For this many rounds after the pause, a member checks whether it still needs to begin a new epoch. One attempt is not enough,
 /// because it can fail while a host page renews its lease.
@@ -49,7 +49,9 @@ impl NewEpoch {
         })
     }
 
-    /// Begins the epoch if that is due. The clock shows `shown_ns` now. Returns false once there is nothing more to do.
+    /// Tries to begin a new epoch, if the pause has ended and a new epoch is still needed.
+    ///
+    /// `shown_ns` is the current time of the disciplined clock. Returns `false` once there is nothing more to do.
     pub(crate) fn advance(&mut self, host: &impl Host, shown_ns: i64, max_drift_ns: f64) -> bool {
         if host.raw_ns() < self.from_ns {
             return true;

@@ -13,17 +13,17 @@
 use super::Hold;
 use crate::correction::FAR_NS;
 
-/// The longest [`Hold::Cut`], in rounds. After a quarter of an hour, the drift of the oscillators matters more than
-/// the partition.
+/// The longest [`Hold::Cut`], in rounds. During a hold, the flock drifts from real time. After a quarter of an hour, correcting
+/// that drift matters more than keeping the sides of a partition together.
 const CUT_ROUNDS: u32 = 900;
 /// A [`Hold::Minority`] ends at most this many rounds after the cut began. After a day, the peers are probably gone for good.
 const MINORITY_ROUNDS: u32 = 86_400;
-/// A hold may end early only if all OS clocks were within this distance of each other before the cut, nanoseconds.
+/// A hold may end early only if all OS clocks were within this many nanoseconds of each other before the cut.
 const TOGETHER_NS: f64 = 2e6;
-/// A hold may end early only while the reference is within this distance, nanoseconds.
+/// A hold may end early only while the reference is within this many nanoseconds of the flock's time.
 const NEAR_NS: f64 = 10e6;
-/// The upper limit for remembered numbers of hosts, members and clocks. It is the default number of partners, plus this member. A
-/// member of a large flock may hear more peers, but the excess varies randomly.
+/// The upper limit for remembered counts of hosts, members and clocks: the default 16 partners, plus this member. In a large
+/// flock, a member may hear additional peers. They are not counted, because their number varies randomly.
 pub(super) const MAX_COUNTED: usize = 17;
 /// The largest fraction by which a [`UsualCount`] decays per round. At this rate, the count halves in about 19 hours. If a
 /// flock shrinks permanently, its smaller size therefore eventually counts as usual.
@@ -39,7 +39,8 @@ pub(super) struct Heard {
     pub(super) hosts: usize,
     /// The number of members, including this member.
     pub(super) members: usize,
-    /// Whether more than a quarter of the known partners have fallen silent, counting this member as one more partner.
+    /// Whether more than a quarter of the known partners have fallen silent. The total includes this member, so with three
+    /// partners, at least two must be silent.
     pub(super) has_lost_partners: bool,
     /// Whether many partners do not answer. See `Partners::are_many_silent`.
     pub(super) are_many_silent: bool,
@@ -61,7 +62,8 @@ pub(super) struct Partition {
 enum Network {
     /// Few peers are missing. `rounds` counts from the end of the last cut, or from when the member joined.
     Whole { rounds: u32, os_clocks_agree: bool },
-    /// Many peers have been missing for `rounds`. If the reference is near, the hold lasts for `near_hold_rounds`.
+    /// Many peers are missing. `rounds` counts from the start of the cut. `near_hold_rounds` is the length of the hold if the
+    /// reference is within [`NEAR_NS`] of the flock's time.
     Cut { rounds: u32, near_hold_rounds: u32 },
 }
 

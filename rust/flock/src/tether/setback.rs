@@ -16,21 +16,22 @@ use crate::correction::{FAR_NS, Reference};
 use crate::packet::{MAX_OLDER_NEAR, SetbackFields};
 use crate::peer::Process;
 
-/// The largest setback, nanoseconds. Timestamps that stand still for longer would do more harm than a flock that is ahead.
+/// The largest setback, in nanoseconds. After a setback of 60 s, timestamps normally stand still for 60 s. A longer standstill
+/// would do more harm than leaving the flock ahead of real time.
 pub(super) const MAX_SETBACK_NS: f64 = 60e9;
-/// After a setback, the drift limit stays fully raised for this many rounds. That allows for a member that was paused or
-/// restarting: it makes the step late, and its timestamps advance until then.
+/// After a setback, the raised drift limit starts to shrink only after this many rounds. The delay is needed because a paused or
+/// restarting member steps back late, and its timestamps keep advancing until then.
 const GRACE_ROUNDS: u64 = 20;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Setback {
     /// See [`SetbackFields::older_near`].
     older_near: u8,
-    /// How far valid timestamps may be ahead of this member's clock in this round, nanoseconds.
+    /// The lead in this round: how many nanoseconds valid timestamps may be ahead of this member's clock.
     lead_ns: u64,
     /// The oscillator reading at which the lead reaches zero.
     until_ns: u64,
-    /// The flock's time before its latest setback minus its present time, nanoseconds.
+    /// How far the latest setback moved the flock's time back, in nanoseconds.
     former_ns: u64,
     /// The remaining lead inherited from the host's previous member, in nanoseconds. It reaches zero when the
     /// oscillator reads `inherited_until_ns`.
@@ -60,9 +61,11 @@ impl Setback {
         }
     }
 
-    /// Renews the lead if the reference has returned to the flock's time from before the setback. `distance_ns` is the reference
-    /// minus the flock's current time. A member that did not take part in the setback derives the former time from `claimed_ns`,
-    /// the lead that its peers report.
+    /// Raises the lead again if the reference has returned to the flock's former time.
+    ///
+    /// For example, after a setback of 8 s, the reference is about 8 s ahead of the flock (`distance_ns`). The lead then becomes
+    /// at least 8 s. A member that did not take part in the setback takes its size from `claimed_ns`, the lead that the peers
+    /// report.
     fn allow_former_time(&mut self, distance_ns: f64, claimed_ns: u64, now: Now) {
         let is_at_reference = |ns: &u64| (distance_ns - *ns as f64).abs() <= FAR_NS;
         if let Some(former_ns) = [self.former_ns, claimed_ns].into_iter().find(is_at_reference) {
@@ -81,7 +84,7 @@ impl Setback {
         }
     }
 
-    /// Notes a setback at this reading of the oscillator.
+    /// Records a setback of `by_ns`, which this member made when its oscillator read `now_ns`.
     pub(super) fn begin(&mut self, by_ns: i64, now_ns: u64, round_ns: u64) {
         self.former_ns = by_ns.unsigned_abs();
         self.lead_ns = self.lead_ns.saturating_add(by_ns.unsigned_abs());
@@ -93,13 +96,13 @@ impl Setback {
         self.former_ns = 0;
     }
 
-    /// The largest allowed setback, in nanoseconds. It is zero if a member of an older version is near, because that member would
-    /// not take part.
+    /// Returns the largest allowed setback, in nanoseconds. Returns zero if a member within a few hops runs an older version that
+    /// does not support setbacks.
     pub(super) fn largest_ns(&self) -> f64 {
         if self.older_near > 0 { 0.0 } else { MAX_SETBACK_NS }
     }
 
-    /// By how much the drift limit has to be raised, nanoseconds.
+    /// Returns how many nanoseconds to add to the drift limit, or `None` if the lead is zero.
     pub(super) fn lead_ns(&self) -> Option<i64> {
         (self.lead_ns > 0).then_some(self.lead_ns as i64)
     }

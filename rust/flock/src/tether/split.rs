@@ -12,22 +12,26 @@ use crate::peer::Process;
 
 /// The shortest wait before a jump forward, in rounds. There must be a peer to jump to in every round of the wait.
 const FORWARD_ROUNDS: u16 = 10;
-/// The shortest wait before a jump back, in rounds. It exceeds [`FORWARD_ROUNDS`], so that two members do not swap their times.
+/// The shortest wait before a jump back, in rounds. It exceeds [`FORWARD_ROUNDS`], so that two members do not jump to each
+/// other's time at once, which would only swap their times.
 const BACK_ROUNDS: u16 = 60;
 /// A longer wait, used if the peers at the target time are so few that they could all be lying. For a jump forward, it replaces
 /// [`FORWARD_ROUNDS`]. For a jump back, it is added to [`BACK_ROUNDS`]. Wrong OS clocks could confirm a liar's time, so the wait
 /// gives a time service several polls to correct them.
 const DOUBTFUL_ROUNDS: u16 = 300;
-/// For up to this many rounds, `Split::lead_ns` keeps its value if the flock suddenly seems less far ahead of its reference. The
-/// cause may be that this member was paused and has fallen behind. It then needs the old value to recognise the peers that kept
-/// running. These rounds are counted only while this member has joined and hears a non-monitoring peer.
+/// How many rounds a member waits before it accepts a sudden drop of `Split::lead_ns`.
+///
+/// If this member was paused and has fallen behind, the flock can seem less far ahead of its reference. The member then needs the
+/// old lead to recognise the peers that kept running. A round counts only if this member has joined and hears a non-monitoring
+/// peer.
 const FORGET_ROUNDS: u16 = 120;
 
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Split {
     forward_rounds: u16,
     back_rounds: u16,
-    /// How far the flock was ahead of its reference before the split, nanoseconds. A peer that has kept that time is not wrong.
+    /// How far the flock was ahead of its reference before the split, in nanoseconds. A peer that is still this far ahead has
+    /// kept the flock's time, so this member may be allowed to jump to it (see [`Split::forward`]).
     lead_ns: f64,
     smaller_lead_rounds: u16,
 }
@@ -60,8 +64,9 @@ impl Split {
         }
         let latest_ns = flock_ns + reference.earliest_ns.min(reference.distance_ns) + CONFIRM_NS;
         let former_ns = flock_ns + reference.distance_ns + self.lead_ns;
-        // Let `self.lead_ns` justify only jumps beyond `FAR_NS`. Otherwise a lying peer could pull this member ever further ahead
-        // with small jumps, because each jump would increase `self.lead_ns`.
+        // Accept a peer at the flock's former time only if the jump exceeds `FAR_NS`. Otherwise a lying peer could pull this
+        // member ever further ahead with small jumps, because each jump would increase `self.lead_ns`, and so advance the former
+        // time.
         let is_former = |ns: f64| self.lead_ns > CONFIRM_NS && ns > FAR_NS && (ns - former_ns).abs() <= CONFIRM_NS;
         let may_jump = round.joined && !round.has_quorum;
         let targets_ns =
@@ -72,8 +77,10 @@ impl Split {
         lasting(targets_ns.last().copied().filter(|&ns| ns > FAR_NS), &mut self.forward_rounds, DOUBTFUL_ROUNDS)
     }
 
-    /// Returns a jump back of at most `largest_ns`, if it is due in this round. The target is a joined peer that is at the
-    /// reference. All OS clocks that count towards the reference must agree.
+    /// Returns a jump back to a peer's time, if a jump is due in this round. The jump is at most `largest_ns`.
+    ///
+    /// The peer must have joined, and its time must be within [`CONFIRM_NS`] of the reference. In addition, all OS clocks that
+    /// count towards the reference must agree.
     pub(super) fn back(
         &mut self,
         round: Round<'_>,

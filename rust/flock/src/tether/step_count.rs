@@ -2,7 +2,9 @@
 
 use crate::packet::{JointStep, Packet};
 
-/// How many joint steps have led to a member's time. Both numbers wrap around.
+/// Counts the joint steps that a member has made, or has inherited from the peers that share its time.
+///
+/// `setbacks` counts the automatic steps back, and `steps` counts all other joint steps. Both counters wrap around.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct StepCount {
     pub(super) steps: u8,
@@ -21,7 +23,7 @@ impl StepCount {
         self.setbacks = middle(packets.iter().filter_map(|packet| Some(packet.setback()?.count)), self.setbacks);
     }
 
-    /// Whether the sender has made a step of either kind that this member has not made.
+    /// Whether the packet's sender has counted more `steps` or more `setbacks` than this member.
     pub(super) fn is_behind(self, packet: &Packet) -> bool {
         self.more_steps(packet) > 0 || self.more_setbacks(packet) > 0
     }

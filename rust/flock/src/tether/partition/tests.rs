@@ -7,7 +7,8 @@ const NEAR: f64 = 1e6;
 const BEYOND_NEAR: f64 = 20e6;
 const FAR: f64 = 5e9;
 
-/// A name, what is heard for how many rounds, the distance of the reference, and the expected hold.
+/// A test case: `(name, history, distance_ns, expected_hold)`. Each entry of the history is an observation and the number of
+/// rounds for which it is repeated.
 type Case<'a> = (&'a str, &'a [(Heard, u32)], f64, Option<Hold>);
 
 /// Returns a round with `members` members on separate hosts, all with correct OS clocks. No partner is silent, as if service
