@@ -49,7 +49,7 @@ _LABELS: Final = {
     None: ("starts", "ends"),
 }
 #: The edge kind for each (parent kind, child kind). All other combinations produce ``EdgeKind.PARENT``.
-#: A child with ``Span.waits`` is looked up with the kind ``None``.
+#: If ``Span.waits`` is true for the child, its kind is treated as ``None``, so no entry matches.
 _CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
     ("CLIENT", "SERVER"): EdgeKind.REQUEST,
     ("PRODUCER", "CONSUMER"): EdgeKind.MESSAGE,
@@ -149,7 +149,8 @@ def record(log_format: str, reports: Sequence[Span], on_call: OnCall | None = No
     """Build a recording from spans.
 
     ``on_call`` is called for each edge between two processes, except for responses. It receives the trace id, the sender, the
-    receiver, and the times that ``Evidence.add`` returns.
+    receiver, and the tuple that ``Evidence.add`` returns: (send time, request latency, response latency or ``None``), in
+    nanoseconds.
 
     Raises:
         LogError: there are too many processes.
@@ -256,7 +257,7 @@ class _Operation:
 
 
 def _count(evidence: Evidence, operation: _Operation, cause: _Operation) -> None:
-    """Add a span to the counters of its process."""
+    """Count a span in the statistics that ``evidence`` keeps for each process, such as the number of root spans."""
     is_root = not operation.span.parent
     end_ns = None if operation.end is None else operation.end.us * 1000
     is_entry = is_root or cause.process != operation.process
@@ -264,9 +265,9 @@ def _count(evidence: Evidence, operation: _Operation, cause: _Operation) -> None
 
 
 def _received(effect: _Operation, cause: _Operation) -> _Moment:
-    """Return the start or the end of ``effect``: the event at which it is known to have received its parent's context.
+    """Return the event by which the span ``effect`` is known to have received the trace context of its parent, ``cause``.
 
-    This is usually the start. But some spans can start before their parent, ``cause``. A polling span may start before the
+    This is usually the span's start. But some spans can start before their parent. A polling span may start before the
     message is sent, and a browser's page-load span starts before the server sends the page. If such a span did start first and
     has an end, the end is returned.
     """
@@ -293,9 +294,9 @@ def _is_answer(server: Span, client: Span) -> bool:
 
 
 def _marks_start_of_wait(effect: _Operation, cause: _Operation) -> bool:
-    """Return whether a span only marks the instant at which it began to wait for its parent.
+    """Return whether ``effect`` is a zero-duration span that only marks the start of a wait for its parent, ``cause``.
 
-    Both its start and its end may then precede the parent, so it gets no edge from the parent.
+    Such a span gets no edge from its parent, because even the span's end may precede the parent's start.
     """
     return effect.span.waits and _is_mark(effect.span) and effect.start.us < cause.start.us
 
@@ -318,13 +319,13 @@ class _Operations:
             self._only[key, which] = None if (key, which) in self._only else operation
 
     def add_fragment(self, span: Span) -> None:
-        """Add a span without a start: it may still link its children to its own parent."""
+        """Record the parent of a span that has no start time, so that the span's children can be attached to an ancestor."""
         self._notes[Note.WITHOUT_START] += 1
         if span.parent:
             self._parents[span.key] = span.trace, span.parent
 
     def edges(self, evidence: Evidence, on_call: OnCall | None) -> list[Edge]:
-        """Return all edges between spans, and add the spans' counters and latencies to ``evidence``."""
+        """Return all edges between spans. Also record span counts, and the latencies between processes, in ``evidence``."""
         causes = self._causes()
         servers = Counter(client.start for client, kind in causes.values() if kind is EdgeKind.REQUEST)
         edges: list[Edge] = []

@@ -197,7 +197,7 @@ def spread_left(from_round: int, to_round: int) -> Measure:
 
 
 def count(name: str, path: str, maximum: float | None = None) -> Limit:
-    """A limit for a count in the outcome."""
+    """Return a limit for the counter at ``path`` in the ``Outcome``, such as ``"totals.jumps"``."""
     return Limit(name, "", number(path), maximum)
 
 

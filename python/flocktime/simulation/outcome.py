@@ -23,8 +23,8 @@ Condition = Literal["honest", "troubled", "faulty"]
 class Sample:
     """A measurement of the flock at one instant. Most fields exclude the faulty members (see ``Condition``).
 
-    To judge accuracy, compare ``true_error_us`` of the timestamps with ``os_error_ns`` and ``os_spread_ns`` of the OS clocks.
-    ``intervals_missed`` counts the error bounds that do not contain true time.
+    ``true_error_us`` measures the accuracy of the timestamps. Compare it with ``os_error_ns`` and ``os_spread_ns``, which
+    describe the OS clocks. ``intervals_missed`` counts the error bounds that do not contain true time.
     """
 
     t_s: float  #: true time since the start of the run, in seconds
@@ -87,7 +87,8 @@ class Summary:
 class Totals:
     """Counters for the whole run. Unless stated otherwise, they cover only honest members.
 
-    ``joint_steps`` and ``orders_refused`` show whether the flock was moved, or has rejected an operator's order to move.
+    ``joint_steps`` shows whether the members made a coordinated clock step. ``orders_refused`` shows whether a member rejected
+    an operator's order to change the flock's time.
     """
 
     events: int  #: steps of the simulation
