@@ -18,8 +18,8 @@ _SECOND: Final = timedelta(seconds=1)
 class Days:
     """Replaces the numeric ``step`` for calendar windows, whose slices differ in length.
 
-    ``time // days`` is the number of the slice that contains ``time``, and ``number * days`` is the start of a slice. A time
-    belongs to its local date in the zone.
+    ``time // days`` is the number of the slice that contains ``time``, and ``number * days`` is the start of a slice. Each time
+    is assigned to a slice by its local date in the window's time zone.
 
     Args:
         window: defines the calendar unit and the time zone.
@@ -31,7 +31,9 @@ class Days:
         #: How many days a slice has; ``None`` for a month.
         self._length = {"day": 1, "week": 7}.get(window.size)
         #: Caches (midnight, start) for each slice number, in ticks. Both normally mean 00:00 on the slice's first day. If a
-        #: change of the UTC offset repeats or skips 00:00, "midnight" is the earlier interpretation, and "start" may be later.
+        #: change of the UTC offset repeats or skips 00:00, that time can be converted with the old or the new offset.
+        #: "midnight" is the earlier of the two results, and "start" may be later. For example, if clocks jump from 00:00 to
+        #: 01:00, "start" is the moment of the jump, and "midnight" is one hour earlier.
         self._starts: dict[int, tuple[Any, Any]] = {}
         #: Caches the slice that was looked up last: its start, the next slice's "midnight", and its number.
         self._latest: tuple[Any, Any, int] = (0, 0, 0)
@@ -56,9 +58,9 @@ class Days:
             year, month = divmod(count, 12)
             day = date.fromordinal(count * self._length + 1) if self._length else date(year, month + 1, 1)
             midnight = datetime.combine(day, time(), self._zone)
-            # A change of the UTC offset can repeat or skip local times around midnight. So a day begins one second after the last
-            # occurrence of 23:59:59. The min() covers clocks that jump from 23:00 to 00:00, and so skip 23:59:59. The generated
-            # SQL uses the same rule.
+            # 00:00 does not always identify the start of a day, because a change of the UTC offset can repeat or skip it.
+            # Instead, start the day one second after the previous day's last 23:59:59. If clocks jump from 23:00 to 00:00,
+            # there is no 23:59:59, and min() selects 00:00. The generated SQL uses the same rule.
             earliest, latest = self._shown(midnight)
             start = min(latest, self._shown(midnight - _SECOND)[1] + self._scale.ticks(_SECOND))
             self._starts[number] = self._scale.moved(earliest, epoch), self._scale.moved(start, epoch)
