@@ -41,7 +41,7 @@ class Held:
     def __init__(self, delivery: Delivery, size: int, unmet: Iterable[tuple[str, int]] = ()) -> None:
         self.delivery: Delivery | None = delivery
         self.unmet = [*unmet]
-        # A message waits for one dependency at a time, so that a message with 64 dependencies does not occupy 64 heaps.
+        # A message waits for one dependency at a time. Otherwise, 64 dependencies would put it into 64 heaps of ``Waits``.
         self.dependency: str | None = None
         self.size = size
         self.due = self.since = 0.0
@@ -61,7 +61,7 @@ class Waits:
         self._sweep_at = SWEEP
 
     def add(self, held: Held, dependency: str, position: int) -> None:
-        """Let a message wait for this position."""
+        """Record that a message waits for the log or lane ``dependency`` to reach ``position``."""
         self._number += 1
         entry = (position, self._number, dependency, held)
         for name in {dependency, log_of(dependency)}:

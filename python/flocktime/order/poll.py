@@ -17,10 +17,10 @@ __all__ = ["LONGEST_S", "PATIENCE_S", "SHORTEST_S", "Poll"]
 SHORTEST_S: Final = 0.001
 LONGEST_S: Final = 0.05
 #: The pause grows by this factor, up to ``LONGEST_S``. A new waiter resets the pause to ``SHORTEST_S``.
-#: The factor is small to keep latency low: a pause lengthens a wait by at most a quarter, plus ``SHORTEST_S``.
+#: The factor is small to keep latency low: a pause is at most a quarter of the time already waited, plus ``SHORTEST_S``.
 GROWTH: Final = 1.25
-#: Another waiter replaces the reader once a single read has been running, or has been overdue, for this many seconds.
-#: If a ``Progress`` has no ``read`` function, each waiter initially sleeps for up to this long before it checks again.
+#: If the reader spends this many seconds on one read, or is this late in starting a read, another waiter takes over.
+#: A ``Progress`` without a ``read`` function also uses this value, as the maximum length of a waiter's first sleep.
 PATIENCE_S: Final = 1.0
 
 
@@ -33,9 +33,9 @@ class Poll:
         self._reader: object = None
         #: The time at which the next read is due. During a read, this is the time at which that read began.
         self._at = 0.0
-        #: When the latest round ended, and the length of the next pause. A round reads each log that is awaited when the round
-        #: begins.
+        #: When the latest round ended. In a *round*, the reader reads each log that had a waiter when the round began.
         self._ended = -inf
+        #: The length of the next pause between two rounds.
         self._pause = SHORTEST_S
         #: The logs that are still to be read in this round.
         self._unread: list[str] = []
@@ -48,7 +48,7 @@ class Poll:
             self._reader, self._at = waiter, at
 
     def next(self, waiter: object, now: float, logs: Callable[[], Iterable[str]]) -> str | float:
-        """The log that this waiter must read now, or the seconds until it has to ask again."""
+        """Return the name of the log that ``waiter`` must read now, or the seconds to sleep before it calls ``next`` again."""
         if self._reader is None or now >= self._at + PATIENCE_S:
             self._reader = waiter
         if self._reader is not waiter:

@@ -1,4 +1,4 @@
-"""``Progress``: which positions of which logs have been applied, and waiting for them."""
+"""``Progress``: tracks how far each log has been applied, and lets callers wait for a position."""
 
 from __future__ import annotations
 
@@ -97,7 +97,7 @@ class Progress:
 
     def _start_waiting(self) -> None:
         self._lock = threading.RLock()  # Reentrant, because a signal handler may call a method while the lock is held.
-        #: For each log or lane, the positions that are needed, in ascending order. The ``id`` of the waiter decides ties.
+        #: Maps each log or lane to its waiters, as a sorted list of ``(needed position, id(waker), waker)``. The id breaks ties.
         self._waiting: dict[str, list[tuple[int, int, Waker]]] = {}
         self._poll = Poll()
 
@@ -116,7 +116,8 @@ class Progress:
                 # already stored, a retry of this call would skip the wake-up.
                 self._wake_waiters(log, position)
                 self._advanced[log] = position
-                if self._advanced is self._positions:  # Otherwise the thread of the ``CausalBuffer`` limits the memory.
+                # A ``BufferProgress`` skips this step, because its ``CausalBuffer`` calls ``_limit_memory`` itself.
+                if self._advanced is self._positions:
                     self._limit_memory()
 
     def _limit_memory(self) -> None:
@@ -204,7 +205,7 @@ class Progress:
         loop, woken = asyncio.get_running_loop(), asyncio.Event()
 
         def wake() -> None:
-            with suppress(RuntimeError):  # the loop is closed, so that nothing waits there any more
+            with suppress(RuntimeError):  # If the event loop is closed, there is no task left to wake.
                 loop.call_soon_threadsafe(woken.set)
 
         try:
@@ -241,6 +242,7 @@ class Progress:
             for name, position in missing.items() if self._read else [*missing.items()][-1:]:
                 for each in {name, log_of(name)}:
                     insort(self._waiting.setdefault(each, []), (position, id(wake), wake))
+            # If a position advanced just before this waiter registered, the waiter has missed its wake-up.
             if len(self.missing(past)) < len(missing):  # Recheck, as a ``CausalBuffer`` advances without the lock.
                 return 0.0
             turn: str | float = max(PATIENCE_S, deadline.waited())
@@ -331,9 +333,10 @@ class Progress:
 
 
 class BufferProgress(Progress):
-    """The ``Progress`` of a ``CausalBuffer``. Only the buffer's thread changes the positions, and does so without the lock.
+    """The ``Progress`` of a ``CausalBuffer``.
 
-    ``advance`` therefore stores its positions in ``news``, where they stay until the buffer has applied them.
+    The buffer's thread writes to ``_positions`` without the lock, so no other thread may write to that dictionary. Any thread may
+    call ``advance``, which therefore writes to ``news`` instead. The buffer later moves those entries to ``_positions``.
     """
 
     def __init__(self, logs: Iterable[str] | None) -> None:
@@ -341,8 +344,9 @@ class BufferProgress(Progress):
         self._advanced = self.news = dict[str, int]()
 
     def missing(self, past: VersionVector) -> VersionVector:
-        # Check ``news`` before the positions, because the buffer may be moving an entry from ``news`` to the positions. Do not
-        # copy ``news``, because that would take the dictionary's internal lock on free-threaded Python.
+        # Check ``news`` before ``_positions``. In the opposite order, both checks could miss an entry that the buffer moves from
+        # ``news`` to ``_positions`` in between.
+        # Do not copy ``news``, because that would take the dictionary's internal lock on free-threaded Python.
         if (news := self.news) and isinstance(past, VersionVector):
             past = VersionVector._of({log: needed for log, needed in past.items() if not covers(news, log, needed)})
         return super().missing(past)
