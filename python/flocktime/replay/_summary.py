@@ -101,11 +101,13 @@ def summary_of(files: Sequence[FilePath], on_read: OnRead | None = None, message
 def summarise(
     paths: Sequence[FilePath], on_read: OnRead | None = None, is_wanted: Callable[[list[FilePath]], bool] = bool
 ) -> list[tuple[list[str], Summary]]:
-    """Summarise each recording in files of OTLP lines, however large they are.
+    """Group OTLP JSON Lines files of any size into recordings. Return the file names and the summary of each recording.
 
     The files of a folder form one recording. Files with spans of the same trace also form one recording, unless those spans are
-    too far apart in the input. When there are several recordings, the result omits any recording whose files are rejected by
-    ``is_wanted`` or need the fallback reader.
+    too far apart in the input.
+
+    If there are several recordings, some may be omitted. A recording is omitted if ``is_wanted`` returns false for its files,
+    or if it needs the fallback reader.
 
     Raises:
         Unsuited: the fast path cannot read the files together, so the caller must use the fallback reader.
@@ -163,7 +165,6 @@ class _SessionCounter(Lines):
         return span.origin
 
     def count(self) -> Sessions:
-        """Read all files."""
         read_edges(self, len(self._paths), False)
         return self._sessions
 
@@ -200,8 +201,8 @@ class _Edges(Lines):
 
     def read(self) -> bytes:
         piece = super().read()
-        # This search misses a key that is split between two pieces. That is acceptable, because one match is enough.
-        # Sessions matter only if there are at least two, and the key then occurs more than once.
+        # This search misses a ``session.id`` key that is split between two pieces. That is acceptable, because sessions matter
+        # only if there are at least two. The key then occurs more than once, and one match is enough.
         self.mentions_sessions = self.mentions_sessions or f'"{_SESSION}"'.encode() in piece
         return piece
 
@@ -219,7 +220,6 @@ class _Edges(Lines):
             self._add((int(cause.process), int(effect.process), KINDS.index(edge.kind)), later_us, counts)
 
     def read_files(self) -> _Found:
-        """Read all files."""
         return _Found(**read_edges(self, len(self._paths), self._messages is not None))
 
     def summary(self, read: _Found) -> tuple[set[tuple[int, int]], Summary]:
@@ -257,7 +257,7 @@ class _Edges(Lines):
             messages.by_pair[named[pair[0]], named[pair[1]]].frombytes(read.messages.pop(pair))
 
     def _judge(self, found: Summary, named: dict[int, str]) -> None:
-        """Add the numbers of edges and of inversions to a summary, and the diagnosis."""
+        """Fill in the edge counts, the inversion statistics and the diagnosis of ``found``."""
         evidence = found.evidence
         differences: dict[Pair, Differences] = {}
         for (cause, effect, kind), (smallest_us, (count, earlier, *beyond)) in sorted(self._tallies.items()):

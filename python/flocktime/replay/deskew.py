@@ -155,7 +155,8 @@ class Correction:
         """Move the times of the spans of a document, and return whether any has changed."""
         spans: list[tuple[Fields, Span, int | None]] = []
         for place in found:
-            with suppress(LogError):  # Skip a span that has no valid ids, or is in an unsupported format.
+            # Skip a span if its trace id or span id is missing or invalid, or if its format is unsupported.
+            with suppress(LogError):
                 if isinstance(place.value, dict):
                     span = SpanReader().span(place.value, 1, place.process)
                     spans.append((place.value, span, span.end_us))

@@ -78,7 +78,7 @@ class Offsets:
         return self.traces[process, trace]
 
     def by_ns(self, process: str, trace: str, start_ns: int) -> int:
-        """The time by which a span must be moved, in nanoseconds; 0 if it stays."""
+        """Return the nanoseconds to add to the times of a span, or 0 if the span needs no correction."""
         segments = self.moves.get(process)
         if not segments:
             return 0
@@ -166,16 +166,19 @@ class _Group:
         self.doubtful: Placed = {}
 
     def doubt_where_it_differs(self, rival: Placed) -> None:
-        """Compare our placement with the equally good ``rival``. Mark a clock as doubtful if only one of the two corrects it."""
+        """Compare our corrections with ``rival``, which is an equally good set of corrections.
+
+        Mark a clock as doubtful if one set corrects it and the other set does not.
+        """
         others = {clock: segments for clock, segments in corrected(rival).items() if clock not in self._wrong}
         cleared = {clock: segments for clock, segments in self._wrong.items() if not rival[clock]}
         self._notes += _notes(cleared, _names(others or corrected(rival)))
         self.doubtful |= others | cleared
 
     def doubt_large_minorities(self) -> None:
-        """Mark all corrections as doubtful if many clocks share an offset, because those clocks may be the right ones.
+        """Mark all corrections as doubtful if a large minority of the clocks share the same offset.
 
-        This test applies only if at least one of those clocks is not yet doubtful.
+        The minority may be right, and the majority wrong. A minority is ignored if all its clocks are already doubtful.
         """
         wrong = self._wrong
         for clock in sorted(wrong.keys() - self.doubtful.keys()):
@@ -198,13 +201,15 @@ class _Group:
             for clock, segments in servers.items()
         }
         agreeing = 0
-        # Check the calls of each uncorrected session. Its clock may be wrong too, with too few calls for a correction.
+        # Count the uncorrected sessions that agree with the corrected servers. An uncorrected session is not necessarily right,
+        # because it may have made too few calls to be corrected.
         for session in sessions - self._wrong.keys():
             calls = fits.allowed(*self._clocks.seen(session, exact))
             if 2 * sum(least <= 0 <= most for _, least, most in calls) > len(calls):
                 agreeing += 1
-        # The agreeing sessions must be a majority, and must outnumber the segments of each server's correction. Otherwise a
-        # correction could match sessions with unrelated clocks, simply by assuming a clock step before each new session.
+        # Most sessions must agree with the corrected servers. There must also be more agreeing sessions than segments in any
+        # server's correction. For example, three segments could match three sessions with unrelated clocks, simply by assuming
+        # that the server's clock was stepped before each new session.
         segment_count = max(map(len, servers.values()))
         if 2 * agreeing <= len(sessions) or agreeing <= segment_count:
             if self.doubtful.keys().isdisjoint(servers):
@@ -234,8 +239,8 @@ class _Group:
                 f"{clock} or a partner may be wrong{amount}, but the calls do not decide: its times were not changed"
             )
             self.doubtful[clock] = placed.pop(clock)
-            # Put the clock back uncorrected if it has several partners. A clock with a single partner gives no independent
-            # evidence about that partner.
+            # If the clock has several partners, keep it in ``placed`` without a correction, so that its calls still count as
+            # evidence. A clock with a single partner gives no independent evidence about that partner.
             if len(clocks.partners[clock]) > 1:
                 placed[clock] = []
             # Check the partners again, because their corrections may have relied on the withdrawn correction.

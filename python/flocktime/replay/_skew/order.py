@@ -92,7 +92,7 @@ class OrderCheck:
         offsets.out_of_order = sum(self.before.values()), sum(self._counts(offsets.moves).values())
 
     def _counts(self, moves: Moves) -> dict[Pair, int]:
-        """For each pair, the number of calls that are out of order after these corrections."""
+        """Return how many calls of each pair of processes are out of order after the corrections in ``moves``."""
         everything = frozenset((process, tuple(segments)) for process, segments in moves.items())
 
         def key_of(pair: Pair) -> tuple[object, ...]:

@@ -12,7 +12,7 @@ from flocktime.replay._skew.clocks import MAX_PLACEMENTS, Clocks, Placed, correc
 
 
 def placed_by_reference(clocks: Clocks, right: set[str]) -> Placed:
-    """Try placements in which the clocks in ``right`` are not corrected. Return the best, according to ``_is_better``."""
+    """Try placements (sets of corrections) that leave the reference clocks in ``right`` unchanged, and return the best."""
     best, tried = clocks.placed(right), set[str]()
     for _ in range(MAX_PLACEMENTS):
         untied = corrected(best).keys() - _tied_to(clocks, right) - tried
@@ -28,10 +28,10 @@ def placed_by_reference(clocks: Clocks, right: set[str]) -> Placed:
 
 
 def _is_better(clocks: Clocks, one: Placed, other: Placed) -> bool:
-    """Return whether the placement ``one`` is better than ``other``.
+    """Return whether ``one`` is a better placement (set of corrections) than ``other``.
 
-    ``one`` loses if it has more contradictions. Otherwise the placement that corrects fewer clocks wins, and faster messages
-    break a tie.
+    ``one`` loses if it has more contradictions. Otherwise the placement that corrects fewer clocks wins. In a tie, ``one`` wins
+    if its fastest one-way messages have a lower total latency (see ``Clocks.fastest_messages``).
     """
     if _count_contradictions(clocks, one) > _count_contradictions(clocks, other):
         return False
@@ -41,7 +41,7 @@ def _is_better(clocks: Clocks, one: Placed, other: Placed) -> bool:
 
 
 def _tied_to(clocks: Clocks, right: set[str]) -> set[str]:
-    """The clocks in ``right``, and every clock that is connected to them by a chain of calls with responses."""
+    """Return the clocks in ``right``, and every clock that is connected to them by a chain of calls with responses."""
     found, latest = set(right), right
     while latest:
         latest = {partner for clock in latest for partner in clocks.answered[clock]} - found

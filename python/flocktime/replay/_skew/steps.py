@@ -27,8 +27,8 @@ LOCAL_WEIGHT: Final = 0.001
 def cost(edge: Sampled, shift_ns: int) -> int:
     """Return a cost that measures how improbable a call's latencies are after its receiver is shifted by ``shift_ns``.
 
-    The scale is logarithmic, so that large latencies do not dominate. They may come from a queue, or from another wrong clock.
-    For example, shortening a call from 500 ms to 1 ms counts for more than shortening a message's wait from 3 s to 2.5 s.
+    A large latency may come from a queue or from another wrong clock, so the scale is logarithmic to limit its influence. For
+    example, the cost falls more when a latency drops from 500 ms to 1 ms than when it drops from 3 s to 2.5 s.
     """
     _, request_ns, response_ns = edge
     total_ns = abs(request_ns + shift_ns)
@@ -40,12 +40,14 @@ def cost(edge: Sampled, shift_ns: int) -> int:
 
 
 def pooled_costs(times: dict[int, list[int]], segments: list[Segment], start_ns: int) -> list[int]:
-    """Return how badly each of a stepped clock's corrections (``segments``) fits the span that starts at ``start_ns``.
+    """Return one cost per segment, which measures how badly that segment fits the span that starts at ``start_ns``.
 
-    ``times`` maps the time of each call to its cost for each segment. The result sums the costs of the calls in a window, so that
-    the spans of a request move together. The window is centred on the call nearest to the span. Its radius is normally half the
-    size of the clock step. But a long trace may cross a step. So if the nearest call clearly favours one segment, the radius
-    shrinks to 1/20 of the step's size.
+    ``times`` maps the time of each call to its cost for each segment. The costs of neighbouring calls are added up, so that the
+    spans of a request move together.
+
+    For example, if the clock was stepped by 2 s, the sum covers the call nearest to the span, and all calls within 1 s of that
+    call. If the nearest call clearly favours one segment, the limit is only 0.1 s, because a long trace may have calls on both
+    sides of the step.
     """
     nearest_ns = min(times, key=lambda at_ns: abs(at_ns - start_ns))
     one, other = sorted(range(len(segments)), key=lambda number: segments[number].distance_ns(start_ns))[:2]

@@ -29,7 +29,10 @@ class Pair(NamedTuple):
     effect: str
 
     def end(self, *, ahead: bool) -> str:
-        """Return the cause if ``ahead`` is true, and otherwise the effect. In an inversion, the cause's clock seems ahead."""
+        """Return the process whose clock seems ahead in an inversion, or behind if ``ahead`` is false.
+
+        In an inversion, the cause has a later wall time than its effect. So the cause's clock seems ahead.
+        """
         return self.cause if ahead else self.effect
 
 
@@ -40,8 +43,8 @@ class Differences:
     Attributes:
         smallest_us: the minimum of the effect's wall time minus the cause's wall time. A negative value is an inversion.
         edges: the number of edges that have a wall time at both ends.
-        inverted: the number of inversions that are not counted in ``below``.
-        below: the number of inversions between different processes that are no larger than the resolution of the log.
+        inverted: the number of inversions that exceed the resolution of the log. Within one process, every inversion counts.
+        below: the number of remaining inversions, which the resolution of the log can explain.
         responses: how many of the ``inverted`` edges are responses.
     """
 
@@ -225,8 +228,10 @@ def _name_suspects(
     if not is_pair:
         found.suspects = _moved_suspects(moves, offsets, wrong)
     found.is_either = not solved.moves and len(found.suspects) == 2
-    # Without ``moves``, no clock is blamed in three cases: ``solve`` has doubts, all processes share one clock, or responses are
-    # the only evidence against ``largest``. Responses alone prove nothing, because a server may close its span late.
+    # If ``moves`` is empty, blaming a clock requires all of these conditions:
+    # - ``solve`` has marked no clock as doubtful.
+    # - Responses are not the only evidence against ``largest``. They prove nothing alone, as a server may close its span late.
+    # - The processes use more than one clock.
     is_evident = moves or not (solved.doubtful or largest.only_responses or clocks == 1)
     if not found.suspects and is_evident and 2 * largest.explained > found.between:
         found.suspects, found.is_either = sides, True
@@ -238,7 +243,7 @@ def _name_suspects(
 
 
 def _count_clocks(pairs: Iterable[Pair], evidence: Evidence) -> int:
-    """The number of clocks whose processes exchange messages."""
+    """Return the number of clocks whose processes exchange messages."""
     clock_of = clocks_of(evidence)
     return len({clock_of.get(process, process) for pair in pairs if pair.cause != pair.effect for process in pair})
 
@@ -246,7 +251,7 @@ def _count_clocks(pairs: Iterable[Pair], evidence: Evidence) -> int:
 def _are_rivals(doubtful: dict[str, list[Segment]]) -> bool:
     """Return whether the doubtful processes are alternative explanations: at most one is ahead, and at most one is behind.
 
-    Two clocks that differ from the rest in the same direction may both be right, and all other clocks wrong.
+    Two clocks that are both ahead, or both behind, are not alternatives. Both may be right while all other clocks are wrong.
     """
     return len({segments[0].by_ns < 0 for segments in doubtful.values()}) == len(doubtful)
 
@@ -285,9 +290,10 @@ def _suspect(process: str, ahead: bool, offsets: dict[Pair, Differences]) -> Sus
 
 
 def _as_moved(suspect: Suspect, segment: Segment) -> Suspect:
-    """Return the suspect, with its offset bounds repaired if necessary.
+    """Return the suspect, with the offset bounds of ``segment`` if the suspect's own bounds contradict each other.
 
-    The lower bound can exceed the upper bound, for example after a clock step. The bounds of ``segment``, if any, are then used.
+    For example, ``at_least_us`` can exceed ``at_most_us`` after a clock step. If ``segment`` has no bounds, the suspect is
+    returned unchanged.
     """
     if suspect.at_most_us is None or suspect.at_most_us >= suspect.at_least_us:
         return suspect
@@ -299,7 +305,10 @@ def _as_moved(suspect: Suspect, segment: Segment) -> Suspect:
 
 
 def _may_be_time_zone(suspect: Suspect) -> bool:
-    """Whether the difference may be a multiple of 15 minutes, from 30 minutes to 26 hours, as between time zones."""
+    """Return whether the suspect's offset looks like the difference between two time zones.
+
+    That difference must be a multiple of 15 minutes, from 30 minutes to 26 hours.
+    """
     quarters = -(-suspect.at_least_us // 900_000_000)
     at_most_us = suspect.at_least_us + 5_000_000 if suspect.at_most_us is None else suspect.at_most_us
     return quarters * 900_000_000 <= at_most_us < suspect.at_least_us + 60_000_000 and 1 < quarters <= 104

@@ -1,6 +1,7 @@
 """Check the witnesses of a clock's correction. A witness is a partner whose calls are out of order without the correction.
 
-A step or a drift goes unnoticed if few calls show it. The affected clock then counts as right, and its partners look wrong.
+The check is needed because a witness may be wrong itself. If only a few calls show that the witness's clock has stepped or
+drifted, the error goes unnoticed. The witness then counts as right, and its partners look wrong.
 """
 
 from __future__ import annotations
@@ -44,9 +45,11 @@ def has_credible_witness(clocks: Clocks, clock: str, placed: Placed, right: set[
 def _seems_wrong(clocks: Clocks, witness: str, others: Placed, offset_ns: float, period: tuple[float, float]) -> bool:
     """Return whether the witness's own clock seems wrong during ``period``.
 
-    ``offset_ns`` is the offset that the witness would have if it were wrong, instead of the corrected clock. The witness's calls
-    with ``others`` vote. A call votes "wrong" if it shows more than half of that offset. A call votes "right" if it allows an
-    offset of zero, but rules out ``offset_ns``.
+    If the corrected clock was right after all, the witness itself is off by ``offset_ns``. To test this, each call between
+    the witness and the clocks in ``others`` can vote:
+
+    - A call votes "wrong" if it shows more than half of that offset.
+    - A call votes "right" if it allows an offset of zero, but rules out ``offset_ns``.
     """
     first_ns, last_ns = period
     wrong = right = 0
@@ -66,9 +69,9 @@ def was_right_at_times(clocks: Clocks, clock: str, placed: Placed) -> bool:
     This test applies only if the correction has no steps, and the clock exchanges nothing but one-way messages. The clock appears
     to have been right if several messages arrive promptly without the correction.
 
-    A message can also seem prompt by chance, if its queueing delay equals the clock's offset. But messages with somewhat shorter
-    delays would then be *slightly early*: they would have a small negative latency. So the test requires two more prompt messages
-    for each slightly early message.
+    A message can also seem prompt by chance. If the receiver's clock is 10 s behind, a message that was queued for 10 s seems
+    to arrive at once. But a message that was queued for 9 s then seems *slightly early*, with a latency of -1 s. So each
+    slightly early message raises the required number of prompt messages by two.
     """
     if clocks.answered[clock] or len(placed[clock]) > 1:
         return False

@@ -26,8 +26,8 @@ class Call(NamedTuple):
     service: str
     start_us: int
     end_us: int
-    #: The calls that the service made while handling this call. Unless the list is empty, ``calls_by_request`` also returns the
-    #: same list object as a request of its own.
+    #: The calls that ``service`` made while handling this call. They form a request, so the same list object also appears in
+    #: the result of ``calls_by_request``, unless the list is empty.
     inner: list[Call]
 
 
@@ -82,8 +82,8 @@ def _outermost(
 ) -> list[tuple[Span, _Place]]:
     """Return the calls that are not nested in another call of the same request, each with its request.
 
-    Also update ``called``, which maps calls to the requests that answer them. An outer call without an answer inherits the answer
-    of a call nested in it.
+    Also update ``called``, which maps each call to the server span that handled it. If an outer call has no server span, it
+    inherits the server span of a nested call, such as a retry attempt.
     """
     outer = {(*span.key, span.service) for span in clients}
     placed = []
@@ -97,7 +97,7 @@ def _outermost(
 
 
 def _called(spans: Sequence[Span], clients: set[SpanKey]) -> dict[SpanKey, _Place]:
-    """Map calls to the requests that answer them. A server span either shares the client span's id, or is its child."""
+    """Map each call to the server span that handled it. A server span either shares the client span's id, or is its child."""
     called: dict[SpanKey, _Place] = {}
     for span in spans:
         if span.kind == "SERVER":
@@ -166,7 +166,8 @@ class _CallLines(Lines):
     def kind(self, span: Span) -> int:
         """Return the number of the span's kind.
 
-        Unlike the base class, ignore ``Span.waits``, because a server that waited for a request still answers that request.
+        The base class returns a special number for a span that waits for messages (``Span.waits``). Here, a waiting ``SERVER``
+        span must keep its kind, because it still handles a call.
         """
         return NUMBERED_KINDS.index(span.kind)
 

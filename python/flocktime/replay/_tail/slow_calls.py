@@ -1,4 +1,4 @@
-"""``slow_calls``: what ``flocktime tail`` shows, as a function."""
+"""The ``slow_calls`` function, which returns the statistics that ``flocktime tail`` prints."""
 
 from __future__ import annotations
 
