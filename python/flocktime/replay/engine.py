@@ -1,4 +1,4 @@
-"""Replay a recording: one clock for each process, messages that carry timestamps, and events in a causal order."""
+"""Replay the events of a recording in causal order. Each process gets a clock, and each message carries a timestamp."""
 
 from __future__ import annotations
 

@@ -74,8 +74,9 @@ def read_logs(
     - They are in the same directory, and that directory is listed in ``paths``.
     - They contain spans of the same trace.
     - Each file contains a single trace with several spans, and the traces share a service and are at most 24 hours apart. This
-      rule is skipped if the total number of events in all files with one multi-span trace exceeds ``limits.max_events``.
-    - The vector clocks in one file refer to events in another file, unless that file is a complete log of several processes.
+      rule is skipped if all such single-trace files, related or not, together contain more than ``limits.max_events`` events.
+    - The vector clocks in one file refer to events in a second file. This rule is skipped if the second file is already a
+      complete log of several processes.
 
     Args:
         paths: The files and directories to read.
@@ -240,9 +241,9 @@ def _links(contents: File) -> tuple[set[str], set[str]]:
 
     For spans, both sets contain the last 16 digits of each trace id, including the ids of linked traces.
 
-    For a vector-clock log, the keys are process names. A process is wanted if the log's clocks refer to more of its events than
-    the log contains. The log normally offers its own processes. But a log of several processes that wants nothing is a complete
-    recording, so it offers nothing.
+    For a vector-clock log, the keys are process names. The log offers the processes whose events it contains, and wants the
+    processes whose events it lacks. For example, it wants ``b`` if a clock contains ``"b": 3`` but the log has only two events
+    of ``b``. As an exception, a log of several processes that lacks no events offers nothing, because it is a complete recording.
     """
     spans = [span for span in contents.found if isinstance(span, Span)]
     traces = {trace[-16:] for span in spans for trace, _ in (span.key, *span.links)}

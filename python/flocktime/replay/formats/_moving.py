@@ -93,14 +93,18 @@ def _mark_in_attributes(span: Fields, by_us: int) -> None:
 
 
 def _listed(found: Any) -> list[Any]:
-    """Return ``found`` as a list. A non-empty value of another type becomes the only element, so that it stays in the file."""
+    """Return ``found`` as a list. Wrap a non-empty value of any other type, so that rewriting the field does not lose it."""
     if isinstance(found, list):
         return found
     return [found] if found else []
 
 
 def _later(found: Any, unit_ns: int, by_ns: int) -> Any:
-    """Add ``by_ns`` to a wall time, keeping its unit. A date is written with at least six fractional digits."""
+    """Return the wall time ``found`` plus ``by_ns``.
+
+    If ``found`` is a number, the result has the same unit. If it is a string such as ``2026-03-01T12:00:00Z``, the result is a
+    string with at least six fractional digits.
+    """
     if isinstance(found, str) and (date := _DATE.fullmatch(found)):
         day, between, time, fraction, zone = date.groups(default="")
         with suppress(ValueError, OverflowError):

@@ -33,21 +33,22 @@ __all__ = ["Lines", "Unsuited"]
 PIECE: Final = 1 << 19
 #: The approximate limit on a line's length, in bytes. A longer line is unlikely to be an export request from a collector.
 MAX_LINE: Final = 64 << 20
-#: The maximum size of a small input, in bytes. If a small input contains unusual lines, the fallback reader takes over. A small
-#: input is unlikely to reach that reader's event limit.
+#: If an input of up to this many bytes contains unusual lines, the fallback reader in Python reads the whole input instead.
+#: That reader limits the number of events, but such a small input is unlikely to reach the limit.
 SMALL: Final = 8 << 20
 #: The fast path gives up if a file starts with more than this many unusual lines that contain no span.
 LEADING: Final = 1_000
 #: An OTLP line is expected to mention its resource within this many bytes from its start.
 HEAD: Final = 1 << 16
 
-#: A note for the report, which is prefixed with a count.
+#: The text of a note in the report. The number of affected traces is printed before this text.
 DIVIDED: Final = "trace(s) extend over too much of the log, and were judged in parts"
 
-#: A minimal valid span. It is used as a template, so that ``SpanReader`` can interpret individual fields.
+#: A minimal valid span. To interpret a few fields on their own, we add them to this span and pass the result to ``SpanReader``.
 _SPAN: Final = {"traceId": "1", "spanId": "1", "startTimeUnixNano": 1000}
 
-#: Two extra values of ``Row.kind``. ``_RECEIVER`` marks a span that waits for messages. ``_LINK`` marks a consumer's span link.
+#: ``Row.kind`` is normally an index into ``NUMBERED_KINDS``, but two values are special. ``_RECEIVER`` marks a span that waits
+#: for messages, and ``_LINK`` marks a consumer's span link.
 _RECEIVER: Final = 1
 _LINK: Final = 6
 
@@ -121,20 +122,20 @@ class Lines:
         # The Python readers for unusual lines, with one entry for each file opened so far.
         self._files: list[tuple[Text, Documents]] = []
         self._possible_devices = set[Origin]()  # the processes that may be browsers or phones
-        # The processes whose sessions must be told apart. Python parses their lines, because the compiled core assumes one
-        # process per OTLP resource.
+        # The processes that may have to be split into one process per browser or phone session. Python parses their lines,
+        # because the compiled core assumes one process per OTLP resource.
         self._with_sessions = set[Origin]()
 
     def name(self, span: Span) -> Hashable:
-        """Return the key under which a span's process is numbered in ``names``. A subclass may return the service instead."""
+        """Return the key that identifies the span's process in ``names``. A subclass may return the span's service instead."""
         return span.origin
 
     def kind(self, span: Span) -> int:
-        """The number of a span's kind in the compiled core."""
+        """Return the integer code that the compiled core uses for the span's kind."""
         return _RECEIVER if span.waits else NUMBERED_KINDS.index(span.kind)
 
     def read(self) -> bytes:
-        """The next piece of a file; empty at its end."""
+        """Return the next piece of the current file, or ``b""`` at its end. After ``b""``, the next call opens the next file."""
         if self._pieces is None:
             file = self._paths[len(self._files)]
             text = Text((), Limits())
@@ -165,10 +166,14 @@ class Lines:
         return None
 
     def traits(self, traits: str) -> tuple[int, int, bool] | None:
-        """Interpret a span's traits: its kind, status code, name prefix and selected attributes, separated by NUL characters.
+        """Interpret the fields that the compiled core has extracted from a span.
 
-        Return the number of the kind, the number of the called service, and whether the call was answered. Return ``None`` if
-        the kind is invalid, or if the traits show an earlier correction of at least one microsecond.
+        Args:
+            traits: the span's kind, status code, name prefix and selected attributes, separated by NUL characters.
+
+        Returns:
+            The ``Row`` fields ``(kind, called, answered)``. The result is ``None`` if the kind is invalid, or if the attributes
+            show that the span's times were already corrected by at least one microsecond.
         """
         kind, code, name, *attributes = traits.split("\0")
         tags = dict(zip(attributes[::2], attributes[1::2], strict=True))
@@ -201,7 +206,7 @@ class Lines:
         return [row for span in spans for row in self._rows(span)]
 
     def trace(self, rows: Sequence[dict[str, Any]]) -> None:
-        """Pass a trace that the compiled core cannot analyse to ``on_trace``."""
+        """Call ``on_trace`` with the spans of a trace that the compiled core cannot analyse."""
         self.on_trace([_span(Row(**row)) for row in rows])
 
     def notes(self) -> list[str]:
@@ -258,7 +263,11 @@ def _is_download(line: bytes) -> bool:
 
 
 def _span(row: Row) -> Span:
-    """Convert a row to a span. Its name is the hash of the original name and events, so that duplicates are still detected."""
+    """Convert a row from the compiled core to a span.
+
+    The row contains only a hash of the original name and events. This hash becomes the span's name, so that duplicate spans are
+    still detected.
+    """
     high, low = row.trace
     return Span(
         line=1,

@@ -42,9 +42,11 @@ _PREFIX: Final = re.compile(r"(?!\[\s*(?:[\[{\]\"]|[\w.+-]+\s*,))[^{\n\"][^{\n]{
 #: ahead stops early if ``_BEGUN`` finds a line break or the start of an object.
 _PREFIXED: Final = 1_100
 _BEGUN: Final = re.compile(r"\n|\{[ \t]*[^ \t]")
-#: The opening brace of an object that should get a line number. The brace must end its line, or be preceded on its line only by
-#: whitespace, brackets and commas. In valid JSON, such a brace cannot be inside a string. Objects whose first key suggests an
-#: attribute or a wrapped value are excluded.
+#: Matches the opening brace of an object that should get a line number.
+#:
+#: To avoid braces inside valid JSON strings, the brace must end or start its line. At the start, whitespace, brackets and commas
+#: may precede it. Objects that look like attributes or typed values, such as ``{"key": ...}`` or ``{"intValue": ...}``, do not
+#: match.
 _OBJECT: Final = re.compile(r"(?:^[ \t\r\[\]},]*\{|\{(?=[ \t\r]*\n))(?=\s*\"(?!key\"|\$|\w*[vV]alue\"))", re.MULTILINE)
 
 #: An escape sequence. The group matches only if the sequence is invalid in JSON.
@@ -78,8 +80,8 @@ class Document(NamedTuple):
     """A JSON document in a text.
 
     Attributes:
-        line: the line on which it begins, from 1.
-        value: its content; an ``InvalidJson`` if it is a damaged line.
+        line: the number of the document's first line, starting at 1.
+        value: the decoded JSON value, or an ``InvalidJson`` error if the document is malformed.
         start, end: its character offsets in the text. They are exact only if the text contains no invalid escapes.
     """
 
@@ -123,7 +125,10 @@ def valid_escapes(text: str) -> str:
 
 
 def added_by_escapes(text: str) -> list[int]:
-    """Return the positions in the result of ``valid_escapes`` at which it has lengthened the text."""
+    """Return one position for each backslash that ``valid_escapes(text)`` adds.
+
+    Each position is an index into the repaired text, and points at the character after the doubled backslash.
+    """
     invalid = (each.end() for each in _ESCAPE.finditer(text) if each[1])
     return [end + number for number, end in enumerate(invalid)]
 
@@ -157,7 +162,7 @@ class JsonText:
 
     @property
     def offset(self) -> int:
-        """The number of characters before the position."""
+        """The number of characters between the start of the text and the cursor."""
         return self._dropped + self._at
 
     def documents(self) -> Iterator[Document]:
@@ -174,7 +179,8 @@ class JsonText:
                 pass
             self.skip(_PREFIX)
             start = self.offset
-            is_word = self._text[self._at] not in "[{"  # Anything but a list or an object counts as a word.
+            # A scalar may be just the first word of a line of text, as in "404 not found", so check what follows it.
+            is_word = self._text[self._at] not in "[{"
             value: Any
             try:
                 value = self.value(has_lines=True)
@@ -189,7 +195,7 @@ class JsonText:
                     is_in_list = True
                     continue
                 if has_lines and is_in_list and not error.is_cut:
-                    raise  # it is unknown where the next element begins
+                    raise  # A multi-line list element is malformed, so we cannot tell where the next element begins.
                 self._skip_to(_NEXT if has_lines else _LINE_END)
                 value = error
             yield Document(line, value, start, self.offset)
@@ -218,8 +224,8 @@ class JsonText:
     def value(self, *, has_lines: bool = False) -> Any:
         """Read a whole value.
 
-        If ``has_lines`` is true and the value spans several lines, line numbers are normally added. Each object that ``_OBJECT``
-        matches then contains its line number under the key ``LINE``.
+        If ``has_lines`` is true and the value spans several lines, each object that ``_OBJECT`` matches gets its line number
+        under the key ``LINE``. If inserting these numbers breaks the JSON, the value is returned without any line numbers.
         """
         while True:
             try:
@@ -244,7 +250,8 @@ class JsonText:
                 source = self._text[self._at : end]
                 try:
                     value = self._decoder.decode(_with_lines(source, self.line))
-                # A string contains a line break near a brace, so the inserted line number has broken the JSON.
+                # If a string contains a raw line break, ``_OBJECT`` can match a brace inside that string. The inserted line
+                # number then breaks the JSON, so decode the original text instead.
                 except ValueError:
                     value = self._decoder.decode(source)
             self._go(end)

@@ -25,7 +25,7 @@ _JSON: Final = re.compile(r"\s*(?:\[\s*)*(?:\{|\]|\Z)")
 #: A key that is typical of traces. It identifies a trace document even if a logger has put text before the JSON.
 _DOCUMENT: Final = re.compile(r"[{,]\s*\"(?:resourceSpans|scopeSpans|trace_?id)\"\s*:", re.IGNORECASE)
 
-#: The keys of OpenTelemetry's other signals. Their records can contain span ids, but are not spans.
+#: The keys of OpenTelemetry's logs, metrics and profiles. Their records can contain span ids, but are not spans.
 _SIGNALS: Final = frozenset(
     ("resourceLogs", "resourceMetrics", "resourceProfiles", "resource_logs", "resource_metrics")
 )
@@ -34,7 +34,8 @@ WITHOUT_SPANS: Final = _SIGNALS | {"resource", "processes", "scope", "instrument
 _OF_OTLP: Final = frozenset(("resourceSpans", "resource_spans", "scopeSpans", "scope_spans", "batches"))
 # In the bulk format, an "index" or "create" object precedes each row.
 _OF_ELASTICSEARCH: Final = frozenset(("hits", "index", "create"))
-#: The keys that are typical of containers. A container without spans is not reported as an invalid span.
+#: The keys that are typical of wrapper objects, such as ``{"spans": [...]}``. A wrapper that contains no spans is not reported
+#: as an invalid span.
 _HOLDERS: Final = _SIGNALS | _OF_OTLP | _OF_ELASTICSEARCH | {"spans", "data"}
 _FORMATS: Final = {"id": "Zipkin v2", "spanID": "Jaeger"}
 
