@@ -7,12 +7,12 @@ Only an order that the trace implies counts as evidence. These are the main rule
 
 - A span starts before its children. Other spans of one service are concurrent, and annotations are not used as evidence.
 - A ``SERVER`` span ends before its ``CLIENT`` span, unless the client got no response, has several servers or submits a job.
-- A polling consumer may start before its parent, but cannot end before the parent starts. Such a consumer has ``receive`` or
-  ``poll`` in its name or in a ``messaging.operation`` attribute. This rule also applies to Temporal's query handlers, and to a
-  span without a kind whose parent is a ``PRODUCER`` or ``SERVER`` in another process.
+- Three types of span may start before their parent, but cannot end before the parent starts. The first is a polling consumer,
+  which has ``receive`` or ``poll`` in its name or in a ``messaging.operation`` attribute. The second is a Temporal query handler.
+  The third is a span that has no span kind, if its parent is a ``PRODUCER`` or ``SERVER`` in another process.
 - If a consumer has a span link, the linked span starts before the consumer ends.
-- With six or more calls, the durations can also show that a client submits jobs and does not wait for them. A job that ends
-  after its client still counts as an inversion, but not as evidence of a wrong clock.
+- A client may submit jobs without waiting for them. Given six or more calls, this can also be detected from their durations. A
+  job that ends after its client still counts as an inversion, but not as evidence of a wrong clock.
 
 >>> from flocktime.replay import read_log, replay
 >>> log = '''\\

@@ -46,7 +46,10 @@ def _why_nothing_moved(offsets: Offsets, evidence: Evidence) -> str:
 
 
 def _with_nodes(processes: Sequence[str], evidence: Evidence) -> list[str]:
-    """Return labels for the processes. Each Kubernetes node gets one label with up to three processes: ``node (a, b)``."""
+    """Return the labels of the processes for the report.
+
+    The processes on a Kubernetes node share one label, which lists up to three names: ``node (a, b, c and 2 more)``.
+    """
     by_node: dict[str, list[str]] = {}
     for process in processes:
         by_node.setdefault(evidence.processes[process].node, []).append(process)

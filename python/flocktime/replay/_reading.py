@@ -1,7 +1,7 @@
-"""The one place that chooses between the two readers of traces.
+"""Choose between the two trace readers. No other module makes this choice.
 
-The fast path is the compiled reader. It takes OTLP lines of any size, and nothing else. The fallback reads every format in
-Python, within limits, and says what is wrong with a file.
+The fast path is the compiled reader, which accepts only OTLP JSON lines, in files of any size. The fallback is the Python reader,
+which accepts every format, enforces ``Limits``, and reports what is wrong with a file.
 """
 
 from __future__ import annotations
@@ -19,8 +19,8 @@ from flocktime.replay.recording import Limits
 
 T = TypeVar("T")
 
-#: The total size on disk, in bytes, from which the fast path is worthwhile. Either reader is fast enough for smaller inputs,
-#: unless they are large after decompression (see ``is_long``).
+#: The fast path is worthwhile if the files total at least this many bytes on disk, or are large after decompression (see
+#: ``is_long``). For other inputs, either reader is fast enough.
 LONG: Final = 1 << 20
 #: The maximum number of files for the compiled reader, which stores a file's index in two bytes.
 MAX_FILES: Final = 65_535

@@ -23,15 +23,16 @@ from flocktime.replay._skew.evidence import Evidence, Sampled, sampled
 from flocktime.replay._skew.fits import MIN_CALLS, Call, Segment
 from flocktime.replay._skew.jobs import are_jobs
 
-#: At most ``CALLS_PER_PAIR`` calls from one process to another are sampled, unless several calls have the same hash. If both
-#: clocks have many partners, the limit is lower, because the partners share a budget of ``CALLS_PER_CLOCK`` calls.
+#: ``CALLS_PER_PAIR`` limits the sample of calls from one process to another. The limit is lower if both clocks have many
+#: partners, because a clock's partners share a budget of ``CALLS_PER_CLOCK`` calls. A sample can exceed its limit if several
+#: calls have the same hash.
 CALLS_PER_PAIR: Final = 256
 CALLS_PER_CLOCK: Final = 1024
 #: The maximum number of alternative placements to try. Each assumes that a different clock is right.
 MAX_PLACEMENTS: Final = 8
 
-#: This ratio helps to break a tie between placements (sets of corrections). A placement can lose if the latency of its fastest
-#: messages is more than this many times as high as in the best placement.
+#: This ratio helps to break a tie between placements (sets of corrections). Each placement is scored by the latencies of its
+#: fastest one-way messages. It can be rejected if its score exceeds ``MESSAGE_RATIO`` times the lowest score.
 MESSAGE_RATIO: Final = 10
 
 #: The prefix of the note that states which of two clocks is assumed to be right.
@@ -75,8 +76,10 @@ class Clocks:
     def __init__(self, evidence: Evidence, clock_of: dict[str, str]) -> None:
         self.calls: dict[tuple[str, str], list[Sampled]] = defaultdict(list)
         self.partners: dict[str, set[str]] = {clock: set() for clock in clock_of.values()}
-        self.answered: dict[str, set[str]] = defaultdict(set)  # partners with calls that were answered
-        # How much too early each clock's readings can be, in nanoseconds. This is usually its resolution minus 1.
+        # Maps each clock to the partners with which it exchanges calls that have a response.
+        self.answered: dict[str, set[str]] = defaultdict(set)
+        # A coarse clock rounds its readings down. This maps each clock to its maximum rounding error in nanoseconds, which is
+        # usually the clock's resolution minus 1.
         self.unit: dict[str, int] = defaultdict(int)
         self.roots: dict[str, int] = defaultdict(int)
         self.jobs: set[tuple[str, str]] = set()  # The (client, server) pairs whose calls look like delayed jobs.
@@ -100,7 +103,10 @@ class Clocks:
             self.calls[a, b] += [call for call, hashed in sample.items() if hashed <= last]
 
     def _without_jobs(self, client: str, server: str, sample: dict[Sampled, int]) -> dict[Sampled, int]:
-        """Return the sample. If its calls are delayed jobs, remove their response latencies and add the pair to ``jobs``."""
+        """Remove the response latencies if the sampled calls look like delayed jobs, and return the resulting sample.
+
+        For delayed jobs, also add ``(client, server)`` to ``self.jobs``.
+        """
         if not are_jobs(sample, self.unit[client] + self.unit[server]):
             return sample
         self.jobs.add((client, server))
@@ -176,9 +182,10 @@ class Clocks:
         return found
 
     def waits(self, known: Placed) -> float:
-        """Return the sum of the absolute latencies of the sampled calls with responses, after the corrections.
+        """Score a placement by the corrected latencies of the sampled calls. A lower score is more plausible.
 
-        The latencies include the margins that ``seen`` adds for clock resolution and for uncertain corrections.
+        Each call with a response adds the absolute values of its request and response latencies to the score. The latencies
+        include the margins that ``seen`` adds for clock resolution and for uncertain corrections.
         """
         total = 0.0
         for clock, segments in known.items():
@@ -232,8 +239,8 @@ class Clocks:
     def _placements(self, clocks: set[str]) -> list[Placed]:
         """Return candidate placements (sets of corrections). Each assumes that a different clock is right.
 
-        Among ``clocks``, the first placement trusts the clock that exchanges answered calls with the most partners. Each
-        alternative trusts one of the clocks that the first placement corrects.
+        The first placement trusts the clock in ``clocks`` with the most partners, counting only calls that have a response. Each
+        further placement trusts one of the clocks that the first placement corrects.
         """
 
         def weight(clock: str) -> tuple[int, int, str]:
@@ -264,8 +271,8 @@ class Clocks:
     def _with_fastest_messages(self, placements: list[Placed]) -> list[Placed]:
         """Keep the placements in which the fastest one-way messages have low latencies.
 
-        A wrong placement makes a delayed message seem fast only if the placement's error happens to cancel the delay. That is
-        unlikely, so low latencies suggest that a placement is right.
+        Low latencies suggest that a placement is right, because they are unlikely to arise by chance. For example, a message that
+        took 5 s seems fast only if the placement happens to be wrong by about 5 s.
         """
         best = min(map(self.fastest_messages, placements)) + fits.CLUSTER_NS
         return [placed for placed in placements if self.fastest_messages(placed) <= MESSAGE_RATIO * best]
@@ -276,18 +283,20 @@ class Clocks:
         return ordered[:1] if len({*map(self.roots.get, ordered[0])}) == 2 else ordered
 
     def may_be_right(self, same: Placed, placed: Placed) -> bool:
-        """Return whether a group of clocks with a common offset (``same``) is so large that it may be right after all.
+        """Return whether the clocks in ``same`` are so numerous that they may be right, although ``placed`` corrects them.
+
+        ``same`` is a group of clocks with a common offset. Even a minority can be right, because the majority may be containers
+        on one machine that were counted as separate clocks.
 
         Normally the group's size must exceed half the number of uncorrected clocks. The threshold falls to a quarter if the group
-        has several clocks, and starts more traces than the uncorrected clocks do. The majority can be wrong, because containers
-        on one machine may be counted as separate clocks.
+        has several clocks, and starts more traces than the uncorrected clocks do.
         """
         right = [clock for clock, segments in placed.items() if not segments]
         starts_most = sum(self.roots[clock] for clock in same) > sum(self.roots[clock] for clock in right)
         return len(same) * (4 if starts_most and len(same) > 1 else 2) > len(right)
 
     def assumption(self, placed: Placed) -> Iterator[str]:
-        """Yield a note if one of only two clocks was corrected, because the other clock is merely assumed to be right."""
+        """If there are exactly two clocks and one is corrected, yield a note that the other is only assumed to be right."""
         wrong = [clock for clock, segments in placed.items() if segments]
         if len(placed) == 2 and wrong:
             (right,) = placed.keys() - wrong

@@ -55,10 +55,10 @@ def decide(evidence: Evidence, messages: Messages, reference: str | None) -> Off
 
 
 def _is_informative(evidence: Evidence, reference: str) -> bool:
-    """Return whether a reference helps to place any other clock.
+    """Return whether the ``reference`` clock helps to estimate the offset of any other clock.
 
-    That requires a call with a response, or an inverted message. A one-way message that is in order does not show that two clocks
-    agree.
+    The two clocks must exchange a call with a response, or a message that seems to arrive before it was sent. A one-way message
+    that is in order does not show that two clocks agree.
     """
     clock_of = clocks_of(evidence)
     right = {clock_of[process] for process in named(evidence, reference)}
@@ -75,9 +75,9 @@ def _solve_few_calls(evidence: Evidence, reference: str | None) -> Offsets:
 
     Each call is copied to several points in time, so that ``solve`` has enough calls. Only constant corrections are kept.
 
-    With these copies, a single server span that ends after its client could cause a correction. But that server may simply have
-    started late. So without a reference, a correction also needs a request that seems to arrive before it was sent. Processes
-    with about the same offset can share this evidence.
+    With these copies, a single server span that ends after its client could cause a correction. But the server's clock may be
+    right, and its work may simply have started late. So without a reference, a process is corrected only if a request also seems
+    to arrive before it was sent. One such request is enough for all processes with about the same offset.
     """
     repeated = Evidence(evidence.processes)
     for pair, edges in evidence.edges.items():
@@ -100,7 +100,7 @@ def _solve_few_calls(evidence: Evidence, reference: str | None) -> Offsets:
 
 
 def _has_early_request(evidence: Evidence, offsets: Offsets, process: str) -> bool:
-    """Return whether the correction of ``process`` is supported by a request that clearly arrived before it was sent."""
+    """Return whether a request with a clearly negative apparent latency supports the correction of ``process``."""
     is_behind = offsets.moves[process][0].by_ns > 0
     for (cause, effect), edges in evidence.edges.items():
         if process == (effect if is_behind else cause):

@@ -54,7 +54,7 @@ def edge_hash(cause_ns: int, request_ns: int) -> int:
 
 
 def sampled(edges: dict[Sampled, int]) -> dict[Sampled, int]:
-    """The edges with the smallest hashes."""
+    """Return a sample of at most ``KEPT`` edges, by keeping the edges with the smallest hashes."""
     return dict(nsmallest(KEPT, edges.items(), key=itemgetter(1))) if len(edges) > KEPT else edges
 
 
@@ -110,7 +110,7 @@ class Process:
 
     @property
     def early_ns(self) -> int:
-        """The most by which rounding can make a recorded time too early, in nanoseconds.
+        """The maximum rounding error in nanoseconds. A coarse clock rounds down, so a recorded time can be too early.
 
         On Windows, the clock of many programs advances only every 15.6 ms. Such a clock is assumed if some spans have zero
         duration (``instants``), but no span counts as ``short``.

@@ -36,8 +36,8 @@ REQUEST_TOLERANCE_NS: Final = 500_000
 RESPONSE_TOLERANCE_NS: Final = 3_000_000
 #: The expected spread of the latencies of a server's fastest responses, in nanoseconds.
 CLUSTER_NS: Final = 1_000_000
-#: The limit on the uncertainty of an offset bound that is derived from responses. Less precise bounds are ignored in the search
-#: for clock steps and drift.
+#: Scattered response latencies give an imprecise bound on the offset. The search for clock steps and drift uses that bound only
+#: if its uncertainty is below ``MAX_SCATTER_NS``.
 MAX_SCATTER_NS: Final = 15_000_000
 #: An offset is normally estimated as the middle of its possible range. But a queue or a streamed response can make that range
 #: *wide*: wider than its distance from zero. A nonzero estimate of a constant offset then stays within ``WIDE_RANGE_NS`` of the
@@ -56,9 +56,9 @@ MIN_STEP_NS: Final = 100_000_000
 MIN_STEP_INTERVAL_NS: Final = 60_000_000_000
 #: To track an offset over time, its possible range is computed for successive blocks of calls. This is the usual block size.
 CALLS_PER_RANGE: Final = 16
-#: The minimum average number of offset ranges per segment (a period between clock steps). It applies only to corrections with
-#: more than two segments. With fewer ranges per segment, the calls probably come from many different clocks, for example in
-#: browsers.
+#: A correction has one segment for each period between clock steps. If it has more than two segments, ``fitted`` requires at
+#: least this many offset ranges per segment, on average. For example, 20 ranges allow at most 5 segments. If more segments are
+#: needed, the calls probably come from many different clocks, such as the clocks of browsers.
 RANGES_PER_SEGMENT: Final = 4
 #: Among the calls that either support or contradict a correction, at most this fraction may contradict it.
 MAX_CONTRADICTING_SHARE: Final = 0.05
@@ -69,11 +69,13 @@ Call: TypeAlias = tuple[float, float, float | None]
 
 
 class Segment(NamedTuple):
-    """The correction of a clock while it shows times from ``since_ns`` to ``until_ns``.
+    """The correction for the times that a clock recorded from ``since_ns`` to ``until_ns``.
 
-    A time is moved by ``by_ns + slope * (time - since_ns)``. The evidence allows a ``by_ns`` from ``at_least_ns`` to
-    ``at_most_ns``; these are ``-FOREVER`` and ``FOREVER`` if there is no bound. If ``slope`` is not 0, the bounds may refer to
-    a time other than ``since_ns``, so ``by_ns`` can lie outside them.
+    A time is moved by ``by_ns + slope * (time - since_ns)``.
+
+    ``at_least_ns`` and ``at_most_ns`` are the bounds that the evidence puts on ``by_ns``. A missing bound is stored as
+    ``-FOREVER`` or ``FOREVER``. If ``slope`` is not 0, the bounds may refer to a time other than ``since_ns``, so ``by_ns`` can
+    lie outside them.
     """
 
     since_ns: int
@@ -92,7 +94,8 @@ class Segment(NamedTuple):
         return max(self.since_ns - time_ns, time_ns - self.until_ns, 0)
 
 
-#: The result if no single clock fits the calls. It moves nothing, and counts as several corrections when placements are compared.
+#: ``fitted`` returns these segments if the calls do not seem to come from a single clock. The segments change no times, but count
+#: as several corrections when placements are compared.
 NO_SINGLE_CLOCK: Final = (Segment(-FOREVER, FOREVER, 0, 0, -FOREVER, FOREVER),) * RANGES_PER_SEGMENT
 
 
@@ -127,9 +130,10 @@ class _Range(NamedTuple):
 
 
 def _half(low: float, high: float) -> float:
-    """Return the distance of the estimated offset from the end of the range that is nearer to zero.
+    """Return half the width of an offset range. For a wide range, return at most ``WIDE_RANGE_NS`` (see that constant).
 
-    The result is negative if measurement errors have put ``low`` above ``high``.
+    ``_Range.middle`` puts a nonzero estimate at this distance from the end that is nearer to zero. The result is negative if
+    measurement errors have put ``low`` above ``high``.
     """
     width = high - low
     return width / 2 if width < min(abs(low), abs(high)) else min(width / 2, WIDE_RANGE_NS)
@@ -144,7 +148,6 @@ class _Line(NamedTuple):
     range: _Range
 
     def at(self, ns: float) -> float:
-        """The offset at a moment."""
         return self.offset_ns + self.slope * (ns - self.start_ns)
 
 
@@ -162,8 +165,9 @@ def _common(ranges: Iterable[_Range], slope: float = 0, start_ns: float = 0) -> 
 def _ranges(calls: Sequence[Call]) -> list[_Range]:
     """Return up to two ranges of possible offsets. The first comes from the requests, and the second from the responses.
 
-    The second range exists only if the response latencies cluster within a window. Its error is assumed to be at most three times
-    the width of that window.
+    The second range exists only if enough response latencies form a cluster. The search allows a cluster width of ``CLUSTER_NS``
+    at first, and then keeps doubling that width. The error of the second range is assumed to be at most three times the final
+    width.
     """
     if not calls:
         return []
@@ -193,8 +197,9 @@ def _ranges(calls: Sequence[Call]) -> list[_Range]:
 def _are_apart(answers: Sequence[tuple[float, float]], late_ns: float) -> bool:
     """Return whether a single server stall can be ruled out as the cause of a cluster of responses.
 
-    The server spans seem to end ``late_ns`` after their client spans. If a stall could cause that delay, the calls must be
-    spread over enough time that one stall cannot have delayed them all.
+    In this cluster, the server spans seem to end ``late_ns`` after their client spans. A stall can explain that only if
+    ``0 < late_ns < MAX_STALL_NS``. Even then, a single stall is ruled out if ``MIN_CALLS`` of the calls are at least ``late_ns``
+    apart from each other.
     """
     if not 0 < late_ns < MAX_STALL_NS:
         return True
@@ -208,8 +213,9 @@ def _are_apart(answers: Sequence[tuple[float, float]], late_ns: float) -> bool:
 def _gains(incoming: Sequence[Call], outgoing: Sequence[Call]) -> list[tuple[float, float, float]]:
     """Estimate a clock's drift rate over several intervals, and return a list of (start, end, rate).
 
-    Only calls whose round trip is at most the median are used. Each estimate compares two of these calls, which lie about one
-    eighth of the sequence apart. An estimate is omitted if the offset hardly changes, or changes too fast to be drift.
+    Only calls whose round trip is at most the median are used. Each estimate compares the offsets at two of these calls. If there
+    are ``n`` such calls, each is compared with the call about ``n / 8`` places later. An estimate is omitted if the offset hardly
+    changes, or changes too fast to be drift.
     """
     both = ((sign, call) for sign, calls in ((1, incoming), (-1, outgoing)) for call in calls)
     answered = sorted(
@@ -274,7 +280,8 @@ def _line(ranges: Sequence[_Range]) -> _Line | None:
     lows = [(each.low, each.at_ns - start_ns) for each in ranges if each.low > -inf]
     highs = [(each.high, each.at_ns - start_ns) for each in ranges if each.high < inf]
     slope = flat = steep = 0.0
-    for _ in range(20):  # Bisect to find a small drift rate that fits, if possible with a margin of ``CLUSTER_NS``.
+    # Bisect to find a small drift rate that fits all ranges. If possible, their intersection should be ``CLUSTER_NS`` wide.
+    for _ in range(20):
         low, low_at = max((ns - slope * at, at) for ns, at in lows)
         high, high_at = min((ns - slope * at, at) for ns, at in highs)
         steep = steep or (MAX_DRIFT if low_at > high_at else -MAX_DRIFT)
@@ -298,7 +305,8 @@ def _lines(ranges: list[_Range]) -> list[_Line]:
                 end += step
             else:
                 step //= 2
-        # Extend the line backwards, because the previous line may have taken ranges from the same block of calls.
+        # A block of calls can produce several ranges, and the previous line may have taken some ranges of this line's first
+        # block. So extend this line backwards by up to three ranges, as long as it still fits.
         for _ in range(3):
             if start and _line(ranges[start - 1 : end]):
                 start -= 1
@@ -319,9 +327,10 @@ def _are_restless(lines: Sequence[_Line], end_ns: float) -> bool:
 
 
 def is_blamed(segment: Segment, partners: Iterable[Sequence[tuple[float, float, float]]]) -> bool:
-    """Return whether more partners support a correction than contradict it, or no partner contradicts it.
+    """Let a clock's partners vote on a correction, and return whether it passes.
 
-    A call is ignored if it is earlier than the first supporting call, or later than the last supporting call.
+    If any partners contradict the correction, it passes only if more partners support it. Only the calls from the first
+    supporting call to the last supporting call count.
 
     Args:
         segment: the correction.
@@ -345,9 +354,9 @@ def is_blamed(segment: Segment, partners: Iterable[Sequence[tuple[float, float, 
 def allowed(
     incoming: Sequence[Call], outgoing: Sequence[Call], shown: bool = False
 ) -> list[tuple[float, float, float]]:
-    """Return (time, minimum offset, maximum offset) for each call.
+    """Return the bounds that each call puts on a clock's offset, as (time, minimum offset, maximum offset).
 
-    By default, the first value is the true time of the call. If ``shown`` is true, it is the reading of the examined clock.
+    By default, the time is the true time of the call. With ``shown=True``, it is the time that the clock recorded.
     """
     return [
         *(

@@ -20,8 +20,8 @@ from flocktime.replay._skew.evidence import Sampled
 #: The minimum number of calls needed to measure a correlation.
 MIN_JOBS: Final = 6
 #: One sign of delayed jobs is that less than this fraction of the calls have a response. ``Evidence`` drops a response when the
-#: server span lasts longer than the client span. If that happens to most calls, the remaining server spans are probably shorter
-#: only by chance. See ``are_jobs`` for the other conditions.
+#: server span lasts longer than the client span. If that happens to most calls, the client probably does not wait, and the other
+#: calls kept their responses only by chance. See ``are_jobs`` for the other conditions.
 MIN_ANSWERED_SHARE: Final = 1 / 3
 #: Another sign of delayed jobs is that the request and response latencies change in opposite directions from call to call. The
 #: rank correlation of the changes must be below ``MAX_CORRELATION``, and more than ``STANDARD_ERRORS`` standard errors from zero.
@@ -57,8 +57,8 @@ def are_jobs(calls: Collection[Sampled], resolution_ns: int) -> bool:
 def _changes(calls: Sequence[tuple[int, int, int]]) -> list[tuple[int, int]]:
     """Return the change of both latencies from each call to the next, in microseconds.
 
-    A pair of calls with the same start time is skipped. A clock step usually affects only one of the changes. Drift would
-    affect them all, so it is subtracted.
+    A pair of calls with the same start time is skipped. Clock drift is subtracted, because it would affect every change. A clock
+    step is not subtracted, but it usually affects only one change.
     """
     steps = [[b - a for a, b in zip(*pair, strict=True)] for pair in pairwise(calls) if pair[0][0] < pair[1][0]]
     gain = median([(request - response) / 2 / passed for passed, request, response in steps] or [0])

@@ -42,7 +42,7 @@ class Messages:
         return len(self.by_pair[pair]) // _FIELDS
 
     def latencies(self, pair: tuple[str, str]) -> Iterator[tuple[int, int]]:
-        """The apparent latencies of the request and the response of each message."""
+        """Iterate over the apparent (request, response) latencies of a process pair. A missing response is ``NO_RESPONSE``."""
         numbers = self.by_pair[pair]
         return zip(numbers[2::_FIELDS], numbers[3::_FIELDS], strict=True)
 
