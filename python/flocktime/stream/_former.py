@@ -1,4 +1,4 @@
-"""The former module ``flocktime.stream.sources``, whose loops take a ``Run``."""
+"""Provides the names of the former module ``flocktime.stream.sources``, so that existing programs keep working."""
 
 from __future__ import annotations
 
@@ -14,10 +14,10 @@ __all__ = ["TICK_S", "described_aside", "is_buffer", "log_some", "panes", "panes
 
 
 def panes(run: Run, records: Any, aside: Any, finish: bool = True) -> Iterator[Pane]:
-    """The former form of ``Run.panes``."""
+    """Call ``run.panes``. This function exists for backward compatibility."""
     return run.panes(records, aside=aside, finish=finish)
 
 
 def panes_async(run: Run, records: Any, aside: Any, finish: bool = True) -> AsyncIterator[Pane]:
-    """The former form of ``Run.panes_async``."""
+    """Call ``run.panes_async``. This function exists for backward compatibility."""
     return run.panes_async(records, aside=aside, finish=finish)

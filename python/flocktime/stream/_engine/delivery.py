@@ -1,4 +1,4 @@
-"""The pane that a loop has received, but may not have handled yet."""
+"""Tracks whether the user's loop has handled the latest pane, so that an unhandled pane can be delivered again."""
 
 from __future__ import annotations
 
@@ -40,7 +40,7 @@ class Delivery:
         self.has_ended = self._was_interrupted = self._was_cancelled = False
 
     def __deepcopy__(self, memo: dict[int, Any]) -> Delivery:
-        return Delivery()  # A copied run starts without a loop, which stays with the original run.
+        return Delivery()  # The loop belongs to the original run, so a copy of the run has no pane to track.
 
     def note_task(self) -> None:
         """Remember the task that receives the next pane."""
@@ -85,7 +85,7 @@ class Delivery:
         return self.pane
 
     def was_left_at_pane(self) -> bool:
-        """Whether the loop has ended or was interrupted before it asked for the next pane."""
+        """Whether the loop stopped without asking for the next pane, for example because of ``break`` or an interruption."""
         if self.pane is None:
             return False
         return self.has_ended or (self.unhandled() is not None and not self._is_in_another_task())
@@ -93,7 +93,7 @@ class Delivery:
     def follow_with(self, outcomes: list[Pane | Aside]) -> None:
         """Update the current pane's status before the program receives the newer ``outcomes``.
 
-        If the loop has ended, let ``unhandled`` decide now whether the pane was handled.
+        If the loop has ended, call ``unhandled`` for its side effect: it can mark the pane as handled or interrupted.
 
         If an outcome replaces the pane, forget the pane, because repeating it would overwrite the newer result.
         """
@@ -101,11 +101,12 @@ class Delivery:
             self.unhandled()
         pane = self.pane
         replaced = (old for each in outcomes if isinstance(each, Pane) for old in each.replaces)
-        if pane is not None and any(old[:4] == pane[:4] for old in replaced):  # the key and the window
+        if pane is not None and any(old[:4] == pane[:4] for old in replaced):  # Compare key, start, end and epoch.
             self.pane = None
 
     def _has_task_failed(self) -> bool:
-        # Use get_stack(), because exception() would stop asyncio from logging an error that the program never retrieves.
+        # For a finished task, get_stack() returns frames only if the task has failed. Avoid exception(), which marks the error
+        # as retrieved: asyncio would then not log "Task exception was never retrieved".
         task = self._task
         return task is not None and task.done() and (task.cancelled() or bool(task.get_stack(limit=1)))
 

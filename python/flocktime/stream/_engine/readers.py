@@ -17,18 +17,21 @@ Reader = Callable[[Any], tuple[Any, ...]]
 
 
 class Omitted(Exception):
-    """A filter has rejected the record. The argument is the record's arrival, or ``BEFORE_ALL`` if that is unknown.
+    """A filter has rejected the record. ``args[0]`` is the record's arrival, or ``BEFORE_ALL`` if the arrival is unknown.
 
     This is an exception instead of a return value, so that queries without a filter need no extra check.
     """
 
 
 class FilterFailed(Exception):
-    """A filter has raised an exception, which is the argument. So it is unknown whether the query wants the record."""
+    """A filter has raised the exception in ``args[0]``, so it is unknown whether the query wants the record."""
 
 
 def reader(windowed: WindowedDefinition, scale: Microseconds | Numbers, *, stamped: bool, is_plain: bool) -> Reader:
-    """The reader of a query. It raises ``Omitted`` or ``FilterFailed`` for a record that does not pass the filters."""
+    """Return a function that applies the query's filters to a record, and then reads the record's times and key.
+
+    The function raises ``Omitted`` if a filter rejects the record, and ``FilterFailed`` if a filter raises an exception.
+    """
     stream = windowed.stream
     read = _column_reader(windowed, scale, stamped, is_plain)
     if not stream._filters:

@@ -1,4 +1,4 @@
-"""Notices that the timestamps of an event buffer stand still.
+"""Detects a standstill: a period in which the time in an event buffer's timestamps stops advancing.
 
 A clock never issues an earlier timestamp than before. So if its host sets the time back, the clock repeats the same time with a
 greater counter until the host's time has caught up. No window closes meanwhile, and no session ends.
