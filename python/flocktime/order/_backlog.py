@@ -18,12 +18,14 @@ from flocktime._common.log import logger
 from flocktime.order.delivery import Log
 from flocktime.order.held import Held
 
-#: By default, a message waits at most this many times ``max_wait`` for an advancing log, because its dependency may not exist.
+#: By default, a message waits at most ``MAX_WAITS * max_wait`` for a log that is still advancing. The wait needs a limit, because
+#: the dependency may not exist.
 MAX_WAITS: Final = 120
-#: The pace of a log is judged only after this many times ``max_wait``, because a backlog may start slowly.
+#: A log cannot count as too slow until the message has waited for ``TRIAL_WAITS * max_wait``, because a consumer may be slow
+#: when it starts on a backlog.
 TRIAL_WAITS: Final = 2
 #: If a log's position is at least this large, it is probably not a message count, so the log's pace is not estimated. For
-#: example, Redis positions are times.
+#: example, a position in a Redis stream encodes a time.
 MAX_COUNT: Final = 10**12
 _EXTENDED: Final = "extended wait"
 
@@ -44,8 +46,8 @@ def on_schedule_until(held: Held, dependency: str, position: int, origin: Log, m
     """Return the time at which the log will count as too slow to reach ``position``, unless it advances further.
 
     The log's progress is compared with a schedule. Consumers warm up and brokers deliver in bursts, so the schedule starts slowly
-    and accelerates evenly. For example, after a tenth of the longest wait, the log must have covered only a hundredth of the
-    distance.
+    and accelerates evenly. For example, after a tenth of the longest wait, the log only needs to be a hundredth of the way
+    to ``position``.
     """
     if origin.arrived >= MAX_COUNT:
         return inf

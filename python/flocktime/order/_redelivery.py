@@ -25,8 +25,8 @@ def was_handled(lane: str, position: int, origin: Log, restored: VersionVector) 
     """Return whether to treat a message as a duplicate. Its log must already have reached ``position``.
 
     A message is new only if it fills a known gap and is beyond its lane's saved position. If the buffer cannot tell whether the
-    message was handled, it assumes a duplicate, and warns once per log. Directly after a restart, that warning is left to
-    ``end_replay``.
+    message was handled, it assumes a duplicate, and warns once per log. Directly after a restart, this function does not warn,
+    but ``end_replay`` may warn later.
     """
     if origin.is_restarting():
         origin.replayed = position if position < origin.arrived else 0
@@ -46,8 +46,9 @@ def was_handled(lane: str, position: int, origin: Log, restored: VersionVector) 
 def end_replay(origin: Log) -> None:
     """Warn that a replay after a restart has jumped from old messages to new messages, and skipped the saved position.
 
-    A cursor that merely starts too early would have passed through the saved position. The jump suggests that the broker
-    redelivers only unacknowledged messages, which may never have been handled.
+    For example, the saved position is 10, and positions 4, 7 and 11 arrive. A consumer that had merely resumed too early would
+    also have received position 10. The jump suggests that the broker redelivers only unacknowledged messages, which may never
+    have been handled.
     """
     _warn_once(origin, origin.replayed, _UNCERTAIN)
     origin.replayed = 0

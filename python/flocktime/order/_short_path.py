@@ -18,9 +18,9 @@ from flocktime.order.merge import MANY, Fields, Merge
 
 #: The short path is worth its set-up cost if at least this many wakeups release events before the full merge takes over again.
 WORTHWHILE: Final = 2
-#: The maximum number of consecutive opportunities to enter the short path that a consumer skips. This caps an exponential
-#: backoff: after each attempt that was not ``WORTHWHILE``, the consumer skips more opportunities (1, 3, 7, and so on).
-#: The backoff limits the cost of a lagging clock, and stops several consumers from waking each other repeatedly.
+#: The cap of an exponential backoff. If the short path was not ``WORTHWHILE``, the consumer skips its next chance to enter it.
+#: After further failures in a row, it skips 3 chances, then 7, and so on. The backoff saves set-up work if a lagging clock keeps
+#: making events wait. It also stops several consumers from waking each other repeatedly.
 MOST_SKIPPED: Final = 63
 
 
@@ -38,7 +38,8 @@ class Wakeups(Protocol):
 def can_listen_to(feed: object) -> bool:
     """Return whether the short path supports this feed, which must be a plain ``EventBuffer`` without ``max_delay``.
 
-    With ``max_delay``, events usually have to wait. A subclass may override the methods that ``_gather`` bypasses.
+    A buffer with ``max_delay`` is excluded because its events usually have to wait. A subclass is excluded because it may
+    override methods that the short path bypasses (see ``EventBuffer._gather``).
     """
     return type(feed) is EventBuffer and not feed._has_max_delay
 
@@ -93,10 +94,10 @@ class Listening:
 
 
 class ShortPath:
-    """Begins and ends the ``Listening`` of a merge. Any thread may call ``take`` and ``stop`` at any time.
+    """Switches a merge to the short path and back. Any thread may call ``take`` and ``stop`` at any time.
 
     Attributes:
-        gathered: The events that were read, but could not pass through.
+        gathered: The events that ``pass_through`` has read from the buffers, but could not release.
         unused: Maps the listening thread's id to its ``Listening``. ``take`` and ``stop`` remove the entry, and a successful
             ``pass_through`` puts it back.
     """
@@ -120,14 +121,17 @@ class ShortPath:
     def take(self) -> Listening | None:
         """Remove and return this thread's ``Listening``, if any, so that the caller can wait for one wakeup.
 
-        Only a successful ``pass_through`` puts the object back. If an exception loses the wakeup, the full merge therefore runs
-        next. In a forked child, return ``None``.
+        An exception such as ``KeyboardInterrupt`` may occur after the caller has dequeued a wakeup, but before it has read the
+        events. Waiting again could then leave those events unread. To prevent that, only a successful ``pass_through`` puts the
+        ``Listening`` back. Otherwise the next call returns ``None``, and the caller runs the full merge, which reads the buffers.
+
+        In a forked child, return ``None``.
         """
         listening = self.unused.pop(get_ident(), None)
         return listening if EventBuffer._generation() == self._generation else None
 
     def stop(self) -> None:
-        """Send the consumer back to the full merge."""
+        """Stop listening to the buffers, and wake the listening consumer, if any, so that it leaves the short path."""
         self.unused.clear()
         if (listening := self.listening) is not None:
             listening.stop()

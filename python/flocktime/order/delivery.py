@@ -14,9 +14,9 @@ if TYPE_CHECKING:
 __all__ = ["NOTHING", "Delivery", "Log"]
 
 NOTHING: Final = VersionVector()
-#: Limits the memory for gaps, which are ranges of skipped positions. Once a log has twice this many gaps, the next new gap makes
-#: the log forget all earlier gaps except the latest ``MAX_GAPS``. A late message splits its gap in two, and each part counts as
-#: a gap even if it is empty.
+#: The number of gaps (ranges of skipped positions) that a log keeps when it forgets its oldest gaps to save memory. That happens
+#: when a new gap opens and the log already has at least ``2 * MAX_GAPS``. A late message splits its gap into two gaps, which both
+#: count even if they are empty.
 MAX_GAPS: Final = 5_000
 
 
@@ -49,8 +49,8 @@ class Delivery:
     )
 
     #: These three attributes are set only if the log has lanes. ``_earlier`` and ``_later`` link the log's unapplied messages.
-    #: ``_number`` is a sequence number for ``Log.following``. A message that fills a gap gets the same number as its successor
-    #: (``_later``), if there is a successor.
+    #: ``_number`` numbers the messages as they arrive, so that ``Log.following`` can count them by subtraction. A late message
+    #: that is inserted before another message shares that message's number.
     _earlier: Delivery | None
     _later: Delivery | None
     _number: int
@@ -94,7 +94,8 @@ class Log:
         first: the head of the linked list of unapplied messages, if the log has lanes.
         moved_at: approximately when the log last advanced. This time is updated only when the buffer reads the clock.
         standstill: the start and end of the latest period in which the log was idle for longer than ``max_wait``.
-        start: the position just before the first message that arrived, ignoring messages that were replayed after a restart.
+        start: the position just before the first new message. For example, it is 99 if that message had position 100. Messages
+            that are replayed after a restart are not new.
         replayed: while old messages are replayed after a restart, the position of the latest replayed message. It is 0 if there
             is no replay, or once the replay has reached the saved position.
         warnings: the kinds of warnings that have been logged.
@@ -148,11 +149,11 @@ class Log:
         return bisect_right(self._gaps, position) % 2 == 1
 
     def remembers(self, position: int) -> bool:
-        """Whether ``has_skipped`` can be trusted."""
+        """Return whether the record of gaps goes back as far as ``position``, so that ``has_skipped(position)`` is reliable."""
         return position >= self._known_from
 
     def is_restarting(self) -> bool:
-        """Whether no message after the saved position has arrived yet."""
+        """Return whether the log is still at the saved position from which it started."""
         return self.arrived == self._known_from
 
     def arrive(self, position: int) -> None:
