@@ -1,4 +1,4 @@
-//! Readings of a clock's source with their error bounds.
+//! Reads a clock's time source together with the error bound of that reading.
 
 use flocktime_core::{BoundSource, BoundedReading, ErrorBound, OsSource, SourceFailed, TimeSource};
 use flocktime_os::kernel_clock;

@@ -28,7 +28,7 @@ macro_rules! error {
 }
 pub(crate) use error;
 
-/// `flocktime._common.errors.short_repr`: a short `repr` that never raises.
+/// Returns a short `repr` of `value` for an error message. It calls the Python function `short_repr`, which never raises.
 pub(crate) fn shown(value: &Bound<'_, PyAny>) -> PyResult<String> {
     imported!(value.py(), "flocktime._common.errors", "short_repr")?.call1((value,))?.extract()
 }
@@ -50,7 +50,7 @@ pub(crate) fn no_timestamp(complaint: &str, value: &Bound<'_, PyAny>) -> PyErr {
     error!(value.py(), "no_timestamp_error", (complaint, value))
 }
 
-/// `TypeError`: `<name> must be <wanted>, not <type>`.
+/// Creates a `TypeError` with the message `<name> must be <wanted>, not <type>`.
 pub(crate) fn wrong_type(name: &str, wanted: &str, value: &Bound<'_, PyAny>) -> PyErr {
     match value.get_type().name() {
         Ok(found) => PyTypeError::new_err(format!("{name} must be {wanted}, not {found}")),
@@ -58,7 +58,7 @@ pub(crate) fn wrong_type(name: &str, wanted: &str, value: &Bound<'_, PyAny>) -> 
     }
 }
 
-/// `ValueError`: `<complaint>, got <value>`.
+/// Creates a `ValueError` with the message `<complaint>, got <value>`.
 pub(crate) fn wrong_value(complaint: &str, value: &Bound<'_, PyAny>) -> PyErr {
     match shown(value) {
         Ok(found) => PyValueError::new_err(format!("{complaint}, got {found}")),
@@ -88,7 +88,8 @@ pub(crate) fn refusal(
     const PAGE_ERRORS: &str = "flocktime._common.page_errors";
     // If a Python time source or signal handler has raised an exception, that exception is still pending in the interpreter.
     let raised = |otherwise| PyErr::take(py).unwrap_or_else(|| PyRuntimeError::new_err(otherwise));
-    // Pass the path as a string. PyO3 would convert a `Path` to a `pathlib.Path`, and `pathlib` may not be imported yet.
+    // Pass the path as a string, because PyO3 would import `pathlib` to convert a `Path`. That import can fail if the process has
+    // too many open files.
     let page = page.map(Path::as_os_str);
     Ok(match error {
         ClockError::Drift { remote, offset_us, limit_us } => {

@@ -1,4 +1,4 @@
-//! `FlockMember`: a member of a flock for Python. `flocktime_os` implements the logic. Long waits release the GIL.
+//! The Python class `FlockMember`, which wraps the flock member of `flocktime_os`. Long waits release the GIL.
 
 use std::io::ErrorKind;
 use std::net::{SocketAddr, ToSocketAddrs};
@@ -52,13 +52,15 @@ pub(crate) struct PyFlockMember {
     /// The id of this member on its host page, or ``None`` without a host page.
     #[pyo3(get)]
     token: Option<u64>,
-    /// The flock's time.
+    /// The time source that provides the flock's time.
     source: Source,
 }
 
-/// An event that `wait` returns when the member's state changes, or when the set of peers with wrong clocks changes. It contains
-/// a serial number, the state, and up to 32 peers with wrong clocks. Each peer is a tuple of its name, node id, `offset_us` and
-/// `os_offset_us`. Changes beyond those 32 peers cause no event.
+/// A change of the member's state, or of the set of peers with wrong clocks. `wait` returns these changes.
+///
+/// The tuple is `(serial number, state, peers with wrong clocks)`, and each peer is `(name, node id, offset_us, os_offset_us)`.
+///
+/// The list is truncated to 32 peers. A change that affects only the omitted peers is not reported.
 type Change = (u64, &'static str, Vec<(String, u64, Option<f64>, Option<f64>)>);
 
 #[derive(IntoPyObject)]
@@ -122,7 +124,8 @@ impl PyFlockMember {
         let source = page_source.unwrap_or_else(|| {
             let base = base.map_or(Source::Os(OsSource), Source::Skewed);
             let steering = Arc::clone(member.steering());
-            // A member that only monitors needs no warning after a fork, because its clock follows the OS clock anyway.
+            // Warn in a forked child that its clock has left the flock. If `steer` is false, no warning is needed, because the
+            // clock follows the OS clock anyway.
             Source::steered(base, if steer { Arc::new(WarnsAfterFork::new(steering)) } else { steering })
         });
         Ok(Self { member, token, source })
@@ -143,7 +146,7 @@ impl PyFlockMember {
         self.member.misses_peers()
     }
 
-    /// The flock's time, for ``Clock(source=...)``.
+    /// The time source that provides the flock's time. Pass it to ``Clock(source=...)``.
     #[getter]
     fn source(&self) -> PyFlockSource {
         PyFlockSource(self.source.clone())
@@ -180,7 +183,7 @@ impl PyFlockMember {
         member_report_dict(py, &self.member.report())
     }
 
-    /// A header for a message to ``receiver``.
+    /// Returns the header to send with a message to ``receiver``.
     fn header(&self, py: Python<'_>, receiver: &str) -> PyResult<String> {
         self.member.header(receiver).map_err(|error| member_error(py, error))
     }
@@ -204,8 +207,10 @@ impl PyFlockMember {
         Ok(transit.map(|transit| (transit.ns / 1e3, transit.error_ns / 1e3)))
     }
 
-    /// Proposes a joint step to the reference time, unless this member is about to make another step. The flock makes the
-    /// proposed step only if enough members agree. With ``dry_run``, the step is calculated but not proposed.
+    /// Proposes a joint step that sets the flock's clocks to the reference time.
+    ///
+    /// Nothing is proposed if this member is about to make another step. The flock makes the proposed step only if enough members
+    /// agree. With ``dry_run``, the step is calculated but not proposed.
     ///
     /// Returns the time and the size of the step in nanoseconds. If the step is refused, returns the name of the reason.
     fn order_step(&self, py: Python<'_>, dry_run: bool) -> PyResult<Order> {
@@ -236,7 +241,7 @@ impl PyFlockMember {
         matches!(self.member.status(), Status::Running)
     }
 
-    /// Whether this is a copy in a forked child.
+    /// Whether this process has inherited the member through a fork.
     #[getter]
     fn detached(&self) -> bool {
         self.member.is_detached()

@@ -1,4 +1,4 @@
-//! [`WarnsAfterFork`]: tells a forked child that its clock has left the flock.
+//! [`WarnsAfterFork`] logs a warning when a forked child's clock leaves the flock.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
@@ -36,7 +36,8 @@ impl GuidanceSource for WarnsAfterFork {
         if self.informed.swap(fork::generation(), Ordering::Relaxed) == fork::generation() {
             return;
         }
-        // Attaching is safe here. The member's thread must never wait for the GIL, but that thread does not exist in a child.
+        // `Python::attach` may wait for the GIL, which the member's thread must never do. The call is safe here, because that
+        // thread does not exist in a forked child.
         Python::attach(|py| {
             let log = imported!(py, "flocktime._common.log", "log_fork");
             if let Err(failure) = log.and_then(PyAnyMethods::call0) {

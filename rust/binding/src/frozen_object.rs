@@ -1,4 +1,4 @@
-//! Creates objects of frozen Python classes, `uuid.UUID` and `Received`, without running their `__init__`.
+//! Creates instances of the frozen Python classes `uuid.UUID` and `Received` without running their `__init__`.
 //!
 //! Their `__init__` calls `object.__setattr__` for each field, which would slow down `to_uuid` and `extract`.
 //! This module uses the C API, because `PyO3` has no safe function for `object.__new__` and `object.__setattr__`.
@@ -29,7 +29,7 @@ pub(crate) fn new_frozen<'py>(kind: &Bound<'py, PyType>, values: &Bound<'py, PyT
     Ok(object)
 }
 
-/// `kind.__new__(kind)`.
+/// Creates an instance of `kind` without running `__init__`, as `kind.__new__(kind)` does.
 pub(crate) fn new_empty<'py>(kind: &Bound<'py, PyType>) -> PyResult<Bound<'py, PyAny>> {
     let (py, class) = (kind.py(), kind.as_type_ptr());
     // SAFETY: the type is alive, and `py` proves that this thread is attached to the interpreter. `tp_new` takes a tuple and
@@ -40,7 +40,7 @@ pub(crate) fn new_empty<'py>(kind: &Bound<'py, PyType>) -> PyResult<Bound<'py, P
     }
 }
 
-/// `object.__setattr__(object, name, value)`.
+/// Sets an attribute as Python's `object.__setattr__` does, which bypasses the `__setattr__` of a frozen class.
 pub(crate) fn set_field(object: &Bound<'_, PyAny>, name: &Bound<'_, PyAny>, value: &Bound<'_, PyAny>) -> PyResult<()> {
     // SAFETY: all three objects are alive, and the function checks their types.
     let result = unsafe { ffi::PyObject_GenericSetAttr(object.as_ptr(), name.as_ptr(), value.as_ptr()) };

@@ -104,7 +104,7 @@ impl<'py> Found<'py> {
         Some(found)
     }
 
-    /// A pair may be a named tuple, as in gRPC.
+    /// Unpacks a `(name, value)` tuple and calls `add`. Subclasses of `tuple` are accepted, because gRPC uses named tuples.
     fn add_pair(&mut self, index: usize, pair: &Bound<'py, PyAny>) -> Option<()> {
         let [name, value] = pair.cast::<PyTuple>().ok()?.as_slice() else { return None };
         self.add(index, name, value)
@@ -122,7 +122,8 @@ impl<'py> Found<'py> {
         let place = match content(name)? {
             text if text.eq_ignore_ascii_case(b"flocktime") => &mut self.plain,
             text if text.eq_ignore_ascii_case(b"flocktime-flock") => &mut self.signed,
-            // Leave this non-ASCII name to Python. It may match our header there, because `lower` turns the Kelvin sign into "k".
+            // Fall back to the Python code, where a non-ASCII name may match our header: `str.lower` turns the Kelvin sign
+            // (U+212A) into the "k" of "flocktime".
             text @ [b'f' | b'F', ..] if !text.is_ascii() => return None,
             _ => return Some(()),
         };
@@ -131,7 +132,7 @@ impl<'py> Found<'py> {
     }
 }
 
-/// The content of a `bytes` or `str`, without a copy. `None` for any other type, including their subclasses.
+/// Borrows the content of a `bytes` or `str` object. Returns `None` for any other type, including their subclasses.
 #[inline]
 fn content<'a>(text: &'a Bound<'_, PyAny>) -> Option<&'a [u8]> {
     if text.is_exact_instance_of::<PyBytes>() {

@@ -71,8 +71,10 @@ pub(crate) fn open(
     Ok((page, source))
 }
 
-/// Logs the page's pending notice, if any. A notice reports that the page's clocks have changed what they follow, for example
-/// from the OS clock to the flock. It can also report that they have followed a step of the OS clock.
+/// Logs the page's pending notice, if any.
+///
+/// A notice reports that the page's clocks now follow a different time, for example the flock's time instead of the OS clock. It
+/// can also report that the OS clock was stepped, and that the page's time has stepped with it.
 ///
 /// Use this function only while handling a call from Python. The background threads of the page and of a flock member must not
 /// wait for the GIL.
@@ -144,7 +146,7 @@ fn refused(py: Python<'_>, path: &Path, fault: &Fault) -> PyErr {
     build(imported!(py, "flocktime._common.page_errors", "page_error"), (path.as_os_str(), why, what, number))
 }
 
-/// Creates a `PageStatus`.
+/// Converts a Rust `PageStatus` to an instance of the Python class `PageStatus`.
 pub(crate) fn status<'py>(py: Python<'py>, status: &PageStatus) -> PyResult<Bound<'py, PyAny>> {
     let values = PyDict::new(py);
     values.set_item("path", status.path.as_os_str())?;

@@ -29,12 +29,12 @@ impl<T> LazyObject<T> {
         if let Some(object) = self.0.get() {
             return Ok(object.bind(py));
         }
-        let object = create()?.unbind(); // This may release the GIL.
+        let object = create()?.unbind(); // `create` may release the GIL, so it must run outside `get_or_init`.
         Ok(self.0.get_or_init(|| object).bind(py))
     }
 }
 
-/// `imported!(py, module, name)`: an attribute of a Python module.
+/// `imported!(py, module, name)` returns the attribute `name` of a Python module. It is imported on first use, and then cached.
 macro_rules! imported {
     ($py:expr, $module:expr, $name:expr) => {{
         static ATTRIBUTE: $crate::lazy_object::LazyObject = $crate::lazy_object::LazyObject::new();

@@ -47,14 +47,14 @@ pub(crate) fn keyed_lines<'py>(
     PyBytes::new(py, &flocktime_logs::keyed_lines(block, column, first, prefix))
 }
 
-/// Sort keyed lines. Lines with equal keys keep their order.
+/// Sort the output of ``keyed_lines`` by key. Lines with equal keys keep their order.
 #[pyfunction]
 #[pyo3(signature = (keyed, /))]
 pub(crate) fn sort_keyed<'py>(py: Python<'py>, keyed: &[u8]) -> Bound<'py, PyBytes> {
     PyBytes::new(py, &flocktime_logs::sort_keyed(keyed))
 }
 
-/// Remove the keys from keyed lines.
+/// Remove the sort key that ``keyed_lines`` has prepended to each line.
 #[pyfunction]
 #[pyo3(signature = (keyed, /))]
 pub(crate) fn without_keys<'py>(py: Python<'py>, keyed: &[u8]) -> Bound<'py, PyBytes> {

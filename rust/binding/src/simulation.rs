@@ -1,4 +1,4 @@
-//! The simulator for Python: a scenario as JSON in, an outcome as JSON out.
+//! Exposes the flock simulator to Python. Scenarios and outcomes are passed as JSON.
 
 use flocktime_simulator::{Scenario, run};
 use pyo3::exceptions::PyValueError;
