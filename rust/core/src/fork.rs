@@ -1,4 +1,6 @@
-//! Counts the forks between the first process and this one. Reading a number is cheaper than asking for the process id.
+//! The fork generation: a counter that starts at 0, and is one higher in a forked child than in its parent.
+//!
+//! Reading this counter is a cheaper way to detect a fork than asking for the process id.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
@@ -10,8 +12,9 @@ pub fn generation() -> u32 {
     GENERATION.load(Ordering::Relaxed)
 }
 
-/// Must be called in every forked child before anything else runs. It only increments an atomic, so it is safe in a fork
-/// handler.
+/// Increments the fork generation. Call this in every forked child before anything else runs.
+///
+/// This function only changes an atomic, so it is safe in a fork handler.
 pub fn entered_child() {
     GENERATION.fetch_add(1, Ordering::Relaxed);
 }

@@ -7,7 +7,7 @@ pub const DRIFT_PPB: u64 = 200_000;
 /// Where an error bound comes from.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum BoundSource {
-    /// Reference members of a flock, whose OS clocks count as UTC.
+    /// A flock's anchors, which are the members whose OS clocks are treated as UTC.
     Flock,
     /// A `ClockBound` daemon.
     ClockBound,
@@ -32,7 +32,7 @@ impl BoundSource {
 /// How far a reading may be from true time, in either direction.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ErrorBound {
-    /// Nanoseconds.
+    /// The maximum error, in nanoseconds.
     pub error_ns: u64,
     /// Whether the bound's source is in holdover: it has no recent measurement, and extrapolates from an earlier bound.
     pub holdover: bool,
@@ -45,7 +45,7 @@ pub struct ErrorBound {
 pub struct BoundedReading {
     /// Nanoseconds since 1970-01-01 UTC.
     pub wall_ns: i64,
-    /// The error bound; `None`: unknown.
+    /// The error bound, or `None` if it is unknown.
     pub bound: Option<ErrorBound>,
 }
 

@@ -12,14 +12,14 @@ const WINDOW_US: u64 = 100_000;
 /// The fixed part of the threshold for a jump. The threshold also includes 500 ppm of the elapsed time, because NTP can slew a
 /// clock at that rate.
 const JUMP_US: i64 = 10_000;
-/// An extra tolerance for sources that are not rereadable, such as Python callables. On Windows, they may advance in steps of
-/// 15.6 ms, like `time.time` before Python 3.13.
+/// An addition to the jump threshold for sources that allow no extra readings, such as Python callables. On Windows, these
+/// sources may advance in steps of 15.6 ms, like `time.time` before Python 3.13.
 const COARSE_STEP_US: i64 = if cfg!(windows) { 15_625 } else { 0 };
 const SLEW_DIVISOR: i64 = 2_000;
 /// A pair of readings that takes longer than this is discarded, because the thread was probably interrupted between them.
 const BRACKET_NS: u64 = 1_000_000;
 
-/// Detects jumps by comparing wall and monotonic time. While the clock is in use, this normally happens every 100 ms.
+/// Detects jumps by comparing wall and monotonic time. While the clock is in use, a comparison is due about every 100 ms.
 #[derive(Debug)]
 pub(crate) struct JumpWatch {
     /// The wall time of the last comparison, in microseconds. It starts at `i64::MIN`, so that a comparison is due at once.

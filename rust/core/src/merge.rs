@@ -17,38 +17,41 @@ pub enum OnDrift {
     /// Refuse it with [`ClockError::Drift`].
     #[default]
     Reject,
-    /// Adopt it and count it.
+    /// Merge the remote timestamp anyway, and count it in the statistics.
     Adopt,
-    /// Issue a timestamp without merging it, and count it. The result may lie below the remote timestamp.
+    /// Do not merge the remote timestamp, but count it in the statistics. The clock still issues a timestamp, which may be less
+    /// than the remote timestamp.
     Ignore,
-    /// Merge it as if it were at the limit, and count it. The result may lie below the remote timestamp.
+    /// Merge the remote timestamp as if it were at the drift limit, and count it in the statistics. The result may be less than
+    /// the remote timestamp.
     Clamp,
 }
 
-/// What to do with a remote timestamp that carries the receiver's own node and lies above its state.
+/// What to do with a remote timestamp that has the receiver's own node id and is greater than the receiver's state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum OnCollision {
     /// Refuse it with [`ClockError::Collision`].
     #[default]
     Reject,
-    /// Adopt it and count it. A service with a fixed node id may lose its state in a crash, and must then be able to continue
-    /// above its own earlier timestamps.
+    /// Merge the remote timestamp anyway, and count it in the statistics. A service with a fixed node id may lose its state in a
+    /// crash, and must then be able to merge its own earlier timestamps.
     Adopt,
 }
 
 /// The options by which a clock judges remote timestamps. [`crate::Config`] sets them, and [`adopt`] applies them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Policies {
-    /// How far a remote timestamp may lead the receiver's time, inclusive, in microseconds; `None`: no limit.
+    /// The drift limit: a remote timestamp may be at most this many microseconds ahead of the receiver's time. `None` means that
+    /// there is no limit.
     pub max_drift_us: Option<u64>,
     /// What happens beyond that limit.
     pub on_drift: OnDrift,
-    /// What happens when another clock uses this node.
+    /// What happens when another clock uses this clock's node id.
     pub on_collision: OnCollision,
 }
 
 impl Default for Policies {
-    /// The drift limit is half a second, and everything unusual is refused.
+    /// Returns policies that refuse node id collisions, and timestamps that are more than half a second ahead.
     fn default() -> Self {
         Self { max_drift_us: Some(500_000), on_drift: OnDrift::Reject, on_collision: OnCollision::Reject }
     }
@@ -57,15 +60,15 @@ impl Default for Policies {
 /// How far up a remote timestamp may raise the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EpochGate {
-    /// Any epoch is accepted. This applies if the caller trusts the timestamp. It also applies if the clock is unused, in
-    /// epoch 0, and configured without `last`.
+    /// Any epoch is accepted. This applies if the caller trusts the timestamp. It also applies to an unused clock in epoch 0 that
+    /// was created without a starting timestamp ([`crate::Config::last`]).
     Open,
     /// Epochs up to 15 are accepted, because this clock has just started in epoch 0 and has issued only automatic timestamps,
     /// such as the timestamps of log lines.
     Joining,
     /// Only the epoch `from + 1` is accepted, and only if `wait_us` is zero.
     Step {
-        /// The epoch before the call.
+        /// The clock's epoch before the merge.
         from: u16,
         /// Microseconds until the step is allowed; zero if it is allowed now.
         wait_us: u64,
@@ -100,7 +103,8 @@ pub fn run(state: Timestamp, physical: u64, more: usize) -> Option<(Timestamp, T
     (last.epoch() == state.epoch()).then_some((first, last))
 }
 
-/// The latest physical time that no policy refuses, in microseconds. `reference` is the receiver's time.
+/// Returns `reference` (the receiver's time) plus the drift limit, but at most [`HORIZON`]. Without a drift limit, returns
+/// [`HORIZON`]. All times are in microseconds.
 #[inline]
 pub const fn latest_accepted(reference: u64, policies: &Policies) -> u64 {
     let latest = match policies.max_drift_us {

@@ -73,7 +73,8 @@ fn packed(era: u64, entries: &[(u64, u64)]) -> Words {
 mod tests {
     use super::*;
 
-    /// An `add` during another write returns at once and records nothing. A write that began before `clear` is discarded too.
+    /// An `add` during another write returns at once and records nothing. If a write begins before `clear` and finishes after it,
+    /// the written entries are ignored.
     #[test]
     fn recording_never_waits() {
         let refused = RefusedNodes::new();

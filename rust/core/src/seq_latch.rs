@@ -47,7 +47,7 @@ pub struct SeqLatch<const N: usize> {
     /// The number of writes. Its lowest bit is the index of the valid copy.
     version: AtomicU64,
     copies: [[AtomicU64; N]; 2],
-    /// The mark of the current writer, or [`NO_WRITER`].
+    /// The lock that excludes other writers. It contains the writer's fork generation plus one, or [`NO_WRITER`] if it is free.
     writer: AtomicU64,
 }
 
@@ -61,11 +61,13 @@ impl<const N: usize> SeqLatch<N> {
         }
     }
 
-    /// Returns `look(words)`. It is lock-free: it repeats only if a write was completed meanwhile, so `look` may run several
-    /// times.
+    /// Calls `look` with the current words, and returns its result.
     ///
-    /// If `look` reads anything else, such as a counter, that read is not strictly ordered. The processor may execute it some
-    /// nanoseconds before the words are loaded, or after the second check of the version.
+    /// This method is lock-free. After `look`, it checks the version again, and retries only if a write has completed meanwhile.
+    /// `look` may therefore run several times.
+    ///
+    /// If `look` reads anything besides the words, such as a hardware time counter, that read is not strictly ordered. The
+    /// processor may execute it some nanoseconds before the words are loaded, or after the version is checked again.
     #[inline(always)]
     pub fn read<T>(&self, mut look: impl FnMut(&[u64; N]) -> T) -> T {
         let mut version = self.version.load(Ordering::Acquire);
@@ -131,7 +133,8 @@ impl<const N: usize> SeqLatch<N> {
     }
 }
 
-/// Loads the words with acquire ordering, so that the second check of the version cannot be reordered before these loads.
+/// Loads the words with acquire ordering. [`SeqLatch::read`] checks the version again afterwards, and that check must not be
+/// reordered before these loads.
 #[inline(always)]
 fn load<const N: usize>(copy: &[AtomicU64; N]) -> [u64; N] {
     std::array::from_fn(|at| copy[at].load(Ordering::Acquire))

@@ -24,7 +24,7 @@ use crate::epoch_gate::StepRecord;
 use crate::layout::{EPOCH_SHIFT, NODE_BITS, NODE_MASK};
 use crate::sync::{AtomicU64, Ordering, advance};
 
-/// The unit of a lease in microseconds.
+/// The end time of a lease is stored in units of this many microseconds.
 pub const LEASE_UNIT_US: u64 = 16;
 
 /// The state of a clock in shared memory. All zeros are valid, and mean that no clock has written it.
@@ -35,10 +35,11 @@ pub const LEASE_UNIT_US: u64 = 16;
 pub struct SharedState {
     word: AtomicU128,
     leased: AtomicU64,
-    /// A request to extend the lease: the [`upper_half`] of a timestamp that a clock wants to issue. If there are several
-    /// requests, this is normally the highest.
+    /// A request to extend the lease: the [`upper_half`] of a timestamp that a clock wants to issue. The highest request is
+    /// normally kept, but a concurrent lower request can overwrite it.
     wanted: AtomicU64,
-    /// The rate limit of one untrusted epoch step per minute, which all processes share.
+    /// The state of the rate limit that lets untrusted timestamps raise the epoch by one per minute. All processes share this
+    /// limit.
     pub(crate) steps: StepRecord,
     /// A checksum of `wanted`. A damaged request must not extend the lease, because an extension cannot be undone.
     wanted_check: AtomicU64,
@@ -56,7 +57,7 @@ impl SharedState {
         unseal(self.word.load(Ordering::Acquire))
     }
 
-    /// Sets the state to `start` and clears everything but the lease. The caller must know that no clock is using it.
+    /// Sets the state to `start` and clears everything but the lease. The caller must ensure that no clock is using the state.
     pub fn begin(&self, start: Timestamp) {
         self.wanted.store(0, Ordering::Relaxed);
         self.wanted_check.store(0, Ordering::Relaxed);
@@ -70,13 +71,13 @@ impl SharedState {
         self.leased.load(Ordering::Acquire)
     }
 
-    /// Sets the lease to a value that is durable on disk.
+    /// Sets the end of the lease. The caller must first make the value durable on disk.
     pub fn lease(&self, upper_half: u64) {
         self.leased.store(upper_half, Ordering::Release);
     }
 
-    /// Returns the [`upper_half`] for which a clock has requested a lease, or zero if there is no valid request. If there are
-    /// several requests, this is normally the highest.
+    /// Returns the [`upper_half`] for which a clock has requested a lease, or zero if there is no valid request. The highest
+    /// request is normally kept, but a concurrent lower request can overwrite it.
     pub fn wanted(&self) -> u64 {
         let wanted = self.wanted.load(Ordering::Acquire);
         if self.wanted_check.load(Ordering::Acquire) == wanted.wrapping_mul(MIXER) { wanted } else { 0 }
@@ -93,8 +94,8 @@ impl SharedState {
         }
     }
 
-    /// Replaces the state with `next(state)`, like [`advance`], if the lease allows the result. This function is never inlined,
-    /// so that it does not slow down clocks with a private state.
+    /// Atomically replaces the state with `next(state)`, if the lease allows the result. This function is never inlined, so that
+    /// it does not slow down clocks whose state is not shared.
     #[inline(never)]
     pub(crate) fn advance<E>(
         &self,
@@ -122,7 +123,8 @@ pub(crate) enum Stopped<E> {
     BeyondLease(Timestamp),
 }
 
-/// The epoch and the physical time of a timestamp, in the units of a lease, rounded down.
+/// Returns the upper 64 bits of a timestamp, for comparison with the end of a lease. These bits contain the epoch, followed by
+/// the physical time in whole units of [`LEASE_UNIT_US`].
 #[inline]
 pub const fn upper_half(stamp: Timestamp) -> u64 {
     (stamp.to_u128() >> 64) as u64
@@ -155,7 +157,7 @@ const fn check(word: u128) -> u128 {
     (folded.wrapping_mul(MIXER) >> (64 - NODE_BITS)) as u128 & NODE_MASK
 }
 
-/// The state of a clock in shared memory, and how its lease is extended.
+/// The interface through which a clock accesses its [`SharedState`] and extends the lease.
 pub trait LeasedState: Send + Sync {
     /// Returns the shared state. Every call must return the same memory.
     fn state(&self) -> &SharedState;

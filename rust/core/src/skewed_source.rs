@@ -91,7 +91,7 @@ impl<S: TimeSource> SkewedSource<S> {
         });
     }
 
-    /// Sets the wall clock: wall time moves, the raw counter does not.
+    /// Shifts wall time by `by_ns`, as if someone had set the OS clock. The raw counter is not affected.
     pub fn set_wall(&self, by_ns: i64) {
         self.change(|state| {
             state.wall_shift_ns = state.wall_shift_ns.saturating_add(by_ns);
@@ -137,7 +137,7 @@ impl<S: TimeSource> SkewedSource<S> {
         self.change(|state| state.error_ns = error_ns);
     }
 
-    /// A reading with the error bound that was set.
+    /// Returns the simulated wall time, with the error bound from [`SkewedSource::set_error_bound`].
     ///
     /// # Errors
     ///
@@ -162,7 +162,7 @@ impl<S: TimeSource> SkewedSource<S> {
             state.to_words()
         };
         while !self.state.try_update(next) {
-            snooze(&mut turns); // another thread makes a change
+            snooze(&mut turns); // Wait, because another thread is changing the state.
         }
     }
 

@@ -6,15 +6,15 @@ use crate::layout::{MAX_NODE, UNIT};
 use crate::{TimeSource, Timestamp};
 
 impl<T, S: TimeSource> EventBuffer<T, S> {
-    /// The watermark. Each event that is taken out later has a greater timestamp. The watermark never goes back.
+    /// Returns the watermark: every event that is dequeued later has a greater timestamp. The watermark never goes back.
     ///
-    /// By default, the buffer issues all timestamps. The watermark then has the time of the last removed event or of the previous
-    /// watermark, whichever is later. If the buffer is empty, the watermark has the time of a new timestamp from the clock, and
-    /// this call ensures that all later events get greater timestamps.
+    /// By default, the buffer issues all timestamps. While the buffer contains events, the watermark advances to the time of the
+    /// last removed event. If the buffer is empty, this call advances the watermark to the clock's current time, and ensures that
+    /// all later events get greater timestamps.
     ///
-    /// With `max_delay_us`, a new watermark is instead set just below the clock's time minus that delay. It is *pending* until
-    /// the events that were already in the buffer have been dequeued. Meanwhile, this method returns the previous watermark, or
-    /// `None` if there is none.
+    /// If `max_delay_us` is set, each new watermark is instead just below the clock's time minus that delay. The new watermark is
+    /// *pending* until the events that were already in the buffer have been dequeued. Meanwhile, this method returns the previous
+    /// watermark, or `None` if there is none.
     ///
     /// If callers supply timestamps without a `max_delay_us`, the watermark is `None`.
     ///
@@ -34,7 +34,7 @@ impl<T, S: TimeSource> EventBuffer<T, S> {
         }
     }
 
-    /// The watermark if the buffer issues the timestamps.
+    /// Returns the watermark of a buffer that issues all timestamps itself.
     fn exact_watermark(&self) -> Result<Timestamp, Refused> {
         loop {
             let back = self.ring.back();
