@@ -1,4 +1,6 @@
-//! A timestamp as a UUID of version 7 (RFC 9562, section 5.7), and back.
+//! Converts timestamps to and from version 7 UUIDs (RFC 9562, section 5.7).
+//!
+//! The layout below gives each field's width in bits. The constant bits `0111` and `10` are the UUID's version and variant.
 //!
 //! ```text
 //! unix_ts_ms 48 | 0111 | microseconds 10, logical 2 (high) | 10 | logical 10 (low), node 48, epoch 4

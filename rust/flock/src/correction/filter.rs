@@ -19,12 +19,13 @@ const WINDOW_NS: u64 = STRETCHES as u64 * LONGEST_NS;
 /// A measured rate is ignored if its error exceeds this limit. The limit is generous, because the member averages the rates of
 /// its voters and excludes outliers. With many voters, that mean is normally more accurate than a single rate.
 const USABLE_RATE_ERROR: f64 = 20e-6;
-/// How far the rate of an oscillator may change by itself.
+/// The allowance for frequency wander, which is the natural variation of an oscillator's rate: 0.15 ppm.
 const WANDER: f64 = 0.15e-6;
 /// A safety margin for detecting oscillator jumps, in nanoseconds. To count as a jump, the offset must change by more than the
 /// sum of the measurement errors, the possible drift and this margin.
 const JUMP_MARGIN_NS: f64 = 20e3;
-/// Measurement noise that the delay does not reveal, in nanoseconds. It comes from interrupts and from reading the clock.
+/// The noise that interrupts and reading the clock add to a sample, in nanoseconds. This noise is not visible in the round-trip
+/// delay.
 const READING_NOISE_NS: f64 = 500.0;
 
 /// The four oscillator readings of a message and its answer, in nanoseconds, as in NTP (RFC 5905, section 8). This member sends
@@ -48,10 +49,10 @@ pub struct Sample {
     /// The time of the sample on this member's oscillator, in nanoseconds. For an exchange, this is the midpoint of
     /// `t0` and `t3`.
     pub at_ns: u64,
-    /// The peer's oscillator minus this member's at that moment, nanoseconds.
+    /// How far the peer's oscillator is ahead of this member's oscillator at `at_ns`, in nanoseconds.
     pub offset_ns: i64,
-    /// The largest error of that offset if the peer told the truth, nanoseconds. For an extrapolated sample, this is only an
-    /// estimate, because the rate may be further off than assumed.
+    /// The error bound of `offset_ns` in nanoseconds, assuming that the peer reported true readings. For an extrapolated sample,
+    /// the bound is only an estimate, because the rate may be less accurate than assumed.
     pub error_ns: f64,
 }
 
@@ -106,8 +107,9 @@ impl PeerFilter {
     /// Converts an exchange with this peer into a sample. Returns `None` if the exchange took too long, or if the readings are
     /// impossible for every plausible rate.
     ///
-    /// If the readings do not fit the measured rate, the rate is treated as unknown. A rate from only three samples can be far
-    /// off, and must not cause the rejection of the exchanges that would correct it.
+    /// If the readings do not fit the measured rate, they are checked again as if the rate were unknown. The measured rate can be
+    /// far off if it is based on only three samples. Without the second check, the filter could reject the exchanges that it
+    /// needs to correct that rate.
     pub fn sample_of(&self, exchange: &Exchange) -> Option<Sample> {
         let at_measured_rate = self.rate.and_then(|rate| exchange.sample(rate.value, 1e-7 + 3.0 * rate.error));
         at_measured_rate.or_else(|| exchange.sample(0.0, UNKNOWN_RATE))
@@ -146,12 +148,12 @@ impl PeerFilter {
         self.rate
     }
 
-    /// How often one of the two oscillators has jumped.
+    /// Returns the number of jumps detected so far, in either the peer's oscillator or this member's oscillator.
     pub fn jumps(&self) -> u64 {
         self.jumps
     }
 
-    /// The smallest error among the samples kept, nanoseconds.
+    /// Returns the smallest `error_ns` of the stored samples, or `None` if there are no samples.
     pub fn least_error_ns(&self) -> Option<f64> {
         self.best.iter().map(|sample| sample.error_ns).reduce(f64::min)
     }

@@ -34,14 +34,14 @@ pub use utc::{MAX_UTC_ERROR_NS, agreed_estimate, majority_span};
 /// A measured difference, and its largest error.
 #[derive(Clone, Copy, Debug, PartialEq)]
 pub struct Measured {
-    /// Nanoseconds.
+    /// The measured difference, in nanoseconds.
     pub ns: f64,
     /// How far `ns` may be from the true value in either direction, in nanoseconds.
     pub error_ns: f64,
 }
 
 impl Measured {
-    /// The lowest and the highest possible value, nanoseconds.
+    /// Returns the lower and upper bounds of the true value, in nanoseconds.
     pub fn span_ns(&self) -> (f64, f64) {
         (self.ns - self.error_ns, self.ns + self.error_ns)
     }

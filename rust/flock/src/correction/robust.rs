@@ -1,4 +1,4 @@
-//! Averages that a minority of wrong values cannot move far.
+//! Calculates robust averages. Wrong values have little effect on the result, as long as they are a minority.
 
 /// An outlier filter, which admits the values within `width` of `centre`.
 #[derive(Clone, Copy, Debug, PartialEq)]
@@ -57,7 +57,7 @@ impl Gate {
         (value - self.centre).abs() <= self.width
     }
 
-    /// The mean of the values in the gate.
+    /// Returns the mean of the values that this gate admits.
     pub(super) fn mean(&self, values: &[f64]) -> f64 {
         let (mut sum, mut count) = (0.0, 0.0);
         for &value in values {

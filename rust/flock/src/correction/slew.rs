@@ -1,4 +1,4 @@
-//! The slew `u` with which all members move to the reference together.
+//! Calculates the shared slew (`Discipline::u`), which moves all members towards the reference together.
 
 use super::Tuning;
 use super::robust::{GateLimits, gate};
@@ -6,13 +6,14 @@ use super::robust::{GateLimits, gate};
 /// How far a member's new slew may normally differ from the flock's mean slew, in nanoseconds per round. See [`HARD_BRAKE`] and
 /// [`acceleration`] for the exceptions.
 ///
-/// The limit keeps the clock skew small. A member that deviates by this much settles about 7 µs from its peers, which is this
-/// constant divided by [`Tuning::gain`].
+/// The limit keeps the clock skew small. If a member's slew keeps differing by this much, its clock settles about 7 µs from its
+/// peers (`PUSH_NS` divided by [`Tuning::gain`]).
 const PUSH_NS: f64 = 2_000.0;
-/// The deceleration with which the flock plans to stop at its reference, in nanoseconds per round squared. See [`acceleration`]
-/// for rounds longer than a second. Without planned braking, a large correction would overshoot.
+/// The deceleration that [`wanted_slew`] assumes the flock can achieve, in nanoseconds per round squared. See [`acceleration`]
+/// for rounds longer than a second.
 ///
-/// The plan relies on only a fifth of [`PUSH_NS`], because not all members brake at the same time.
+/// The flock must slow down before it reaches its reference, or a large correction would overshoot. [`PUSH_NS`] allows five times
+/// this deceleration, but the margin is needed because not all members brake at the same time.
 const BRAKE_NS: f64 = 400.0;
 /// The largest slew that a member aims for while the flock must stay compatible with members of packet version 1.1 (see
 /// `older_near` in `tether.rs`). Those members slew by at most 50 ppm, and wrongly assume that a peer's slew ends after one
@@ -52,7 +53,7 @@ fn wanted_slew(distance_ns: f64, tuning: &Tuning) -> f64 {
 
 /// Converts `per_round_ns` into a change of the slew per round. For example, with rounds of one second, 2,000 ns becomes 2 ppm.
 ///
-/// A longer round counts as one second, because a flock with long rounds would otherwise be slow to match the rate of its
+/// The divisor is capped at one second. Without the cap, a flock with long rounds would be slow to match the rate of its
 /// reference.
 fn acceleration(per_round_ns: f64, tuning: &Tuning) -> f64 {
     per_round_ns / (tuning.round_ns as f64).min(1e9)

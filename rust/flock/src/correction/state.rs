@@ -9,10 +9,11 @@ const LASTING_ROUNDS: u32 = 3;
 /// After a joined member has been far from a quorum for this many consecutive rounds, it may jump forward to the quorum's time
 /// even if its own OS clock disagrees.
 const REJOIN_ROUNDS: u32 = 10;
-/// A member becomes synchronised only after at least this many consecutive rounds close to the flock.
+/// The number of consecutive rounds for three changes of state:
 ///
-/// The same number limits two grace periods. A member stops being synchronised once it has not been close for this many rounds.
-/// It stops being degraded once it has had too few voters for this many rounds.
+/// - To become synchronised, a member must be close to the flock in each of these rounds.
+/// - A member stops being synchronised if it was close in none of these rounds.
+/// - A member stops being degraded if it had too few voters for a quorum in each of these rounds.
 const CLOSE_ROUNDS: u32 = 10;
 /// The length of the initial period in which a member adapts faster to its peers' rates. Only rounds with a measured rate count.
 const SETTLING_ROUNDS: u32 = 30;
@@ -38,13 +39,13 @@ pub enum State {
 }
 
 impl State {
-    /// The state with this number.
+    /// Returns the state whose discriminant is `code`, or `None` if the code is unknown.
     pub fn from_code(code: u8) -> Option<Self> {
         use State::{Alone, Degraded, Joining, Monitoring, Synchronised, Undecided};
         [Alone, Joining, Undecided, Synchronised, Degraded, Monitoring].into_iter().find(|&state| state as u8 == code)
     }
 
-    /// The name in reports.
+    /// Returns the name that reports use for this state.
     pub const fn name(self) -> &'static str {
         match self {
             Self::Alone => "alone",
@@ -97,8 +98,8 @@ impl StateRule {
             self.degraded = self.far >= LASTING_ROUNDS || (self.degraded && distance_ns >= limit_ns / 4.0);
         } else {
             self.far = 0;
-            // Leave the degraded state after many rounds with too few voters. The few remaining members must then agree among
-            // themselves.
+            // Leave the degraded state after `CLOSE_ROUNDS` consecutive rounds with too few voters. There is no quorum to follow
+            // any more, so the remaining members have to synchronise with each other.
             self.degraded = self.degraded && self.without_quorum < CLOSE_ROUNDS;
         }
         // Keep the synchronised state through a few bad rounds, unless the member becomes alone, undecided or degraded.
@@ -133,7 +134,7 @@ impl StateRule {
         self.rated >= SETTLING_ROUNDS
     }
 
-    /// Whether the member is far from a quorum and shows the quorum's time.
+    /// Whether the member is degraded: its clock is far from a quorum, so its timestamps follow the quorum's time instead.
     pub fn degraded(&self) -> bool {
         self.degraded
     }
