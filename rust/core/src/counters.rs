@@ -6,7 +6,7 @@ use crate::sync::{AtomicU64, Ordering};
 
 macro_rules! counters {
     ($($name:ident),+ $(,)?) => {
-        /// The live counters. An ordinary call touches none of them.
+        /// A clock's live counters. They count only unusual events, so issuing or merging a timestamp normally updates none.
         #[derive(Debug, Default)]
         pub(crate) struct Counters { $(pub(crate) $name: AtomicU64),+ }
 
@@ -59,7 +59,7 @@ pub(crate) fn count(counter: &AtomicU64) {
 }
 
 impl Counters {
-    /// Counts a timestamp that a policy let pass.
+    /// Counts a remote timestamp that the drift or collision policy adopted, ignored or clamped instead of refusing it.
     pub(crate) fn applied(&self, policy: PolicyApplied) {
         count(match policy {
             PolicyApplied::AdoptedBeyondLimit => &self.adopted_beyond_limit,

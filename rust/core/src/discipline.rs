@@ -32,7 +32,7 @@ const SHARED_SLEW_FACTOR: u64 = 32;
 pub struct Discipline {
     /// The value of H at which the line begins, in nanoseconds. For smaller values of H, L is constant.
     pub h0_ns: u64,
-    /// L at that point, nanoseconds since 1970.
+    /// The clock's time `L` at `h0_ns`, in nanoseconds since 1970.
     pub l0_ns: i64,
     /// The rate correction.
     pub y: f64,
@@ -40,7 +40,7 @@ pub struct Discipline {
     pub s: f64,
     /// The slew towards the reference, which is UTC or the OS clocks.
     pub u: f64,
-    /// How long the phase slew lasts, nanoseconds of H.
+    /// The duration of the phase slew, in nanoseconds of the raw counter.
     pub slew_ns: u64,
 }
 
@@ -48,7 +48,7 @@ impl Discipline {
     /// The length of the array that [`Discipline::to_words`] returns.
     pub const WORDS: usize = 6;
 
-    /// L at this H, rounded down to a nanosecond and limited to 64 bits.
+    /// Returns the clock's time `L` at the raw counter value `h_ns`, rounded down to a nanosecond and clamped to fit an `i64`.
     #[inline]
     pub fn at(&self, h_ns: u64) -> i64 {
         let elapsed = h_ns.saturating_sub(self.h0_ns);
@@ -64,20 +64,21 @@ impl Discipline {
         shown.clamp(i64::MIN.into(), i64::MAX.into()) as i64
     }
 
-    /// How many nanoseconds L advances in a nanosecond of H. Before `h0_ns` this is the slope at `h0_ns`.
+    /// Returns the clock's rate relative to the raw counter, at the counter value `h_ns`. For example, 1.05 means 5 % faster. If
+    /// `h_ns` is before `h0_ns`, the result is the rate at `h0_ns`.
     pub fn slope_at(&self, h_ns: u64) -> f64 {
         let (s, u) = self.slews_at(h_ns);
         1.0 + self.error(s + u)
     }
 
-    /// The slews `s` and `u` that are in effect at this H.
+    /// Returns the slews `(s, u)` at the raw counter value `h_ns`. A slew that has expired is returned as 0.
     pub fn slews_at(&self, h_ns: u64) -> (f64, f64) {
         let elapsed = h_ns.saturating_sub(self.h0_ns);
         let until = |slew: f64, lasts_ns: u64| if elapsed <= lasts_ns { slew } else { 0.0 };
         (until(self.s, self.slew_ns), until(self.u, self.shared_slew_ns()))
     }
 
-    /// How long `u` lasts, nanoseconds of H.
+    /// Returns the duration of the slew `u`, in nanoseconds of the raw counter.
     #[inline]
     pub fn shared_slew_ns(&self) -> u64 {
         self.slew_ns.saturating_mul(SHARED_SLEW_FACTOR)
@@ -116,7 +117,7 @@ impl Discipline {
     }
 }
 
-/// A rate error in fixed point. The conversion saturates, and NaN becomes 0.
+/// Converts a rate error to fixed point. The conversion saturates, and NaN becomes 0.
 fn fixed(error: f64) -> i128 {
     const SCALE: f64 = (1_u64 << POINT) as f64;
     i128::from((error * SCALE) as i64)

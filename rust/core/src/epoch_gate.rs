@@ -13,17 +13,20 @@ const PAUSE_US: u64 = 60_000_000;
 /// The maximum length of the joining window, in which a newly started clock may skip several epochs. The window stays open only
 /// while the clock issues nothing but automatic timestamps, for example for log lines. See `clock/joining.rs`.
 pub(crate) const JOINING_NS: u64 = 60_000_000_000;
-/// The highest epoch that the joining window (see [`JOINING_NS`]) gives access to. It is the highest epoch that a UUID can hold.
-/// The limit is a fixed epoch instead of a number of steps, so that repeated restarts cannot keep raising the epoch through this
-/// window.
+/// The highest epoch that the joining window (see [`JOINING_NS`]) lets a clock skip to.
+///
+/// This is also the highest epoch that a UUID can hold. If the limit were a number of steps instead of a fixed epoch, repeated
+/// restarts could keep raising the epoch through this window.
 pub(crate) const MAX_JOINED_EPOCH: u16 = 15;
 /// The largest gap, in epochs, that `Clock::catch_up` tries to close. At one epoch per minute, closing this gap takes a day.
 ///
-/// An unused clock may accept a very high epoch from a single header. Without this limit, all other services would follow that
-/// clock, and could run out of epochs.
+/// A clock that has not issued a timestamp yet may accept a very high epoch from a single header. Without this limit, all other
+/// services would follow that clock, and could run out of epochs.
 pub(crate) const MAX_CATCH_UP: u16 = 1_440;
-/// A timestamp that is older than this does not trigger a catch-up. This filters out headers that contain random digits. With the
-/// default drift settings, a random time is nearly always either refused for drift or far in the past.
+/// The maximum age of a timestamp that can trigger `Clock::catch_up`.
+///
+/// The limit filters out headers of random digits, whose time is nearly always far in the past or far in the future. The default
+/// drift settings already refuse a time in the far future.
 pub(crate) const CATCH_UP_AGE_US: u64 = 86_400_000_000;
 /// An upper bound for the wait until the next epoch step. If [`wait_us`] computes a longer wait, its subtraction has wrapped
 /// around, and the wait is over. The `+ 1` allows for a thread that read the time before the latest step was recorded.
@@ -45,7 +48,8 @@ const TIME_MASK: u64 = (1 << TIME_BITS) - 1;
 pub(crate) struct StepRecord(AtomicU64);
 
 impl StepRecord {
-    /// Microseconds until the step to `to` is allowed; zero if it is allowed at this monotonic time.
+    /// Returns how many microseconds remain until the clock may enter epoch `to`, or zero if it need not wait. `now_ns` is the
+    /// current monotonic time.
     pub(crate) fn wait_us(&self, to: u16, now_ns: u64) -> u64 {
         wait_us(self.0.load(Ordering::Acquire), to, now_ns)
     }
@@ -91,7 +95,7 @@ mod tests {
         record
     }
 
-    /// Another message with the recorded epoch passes, and does not restart the minute.
+    /// A second step to the recorded epoch is allowed at once, and does not restart the one-minute wait for the next epoch.
     #[test]
     fn the_recorded_step_may_be_repeated() {
         let record = taken(5, START);
@@ -100,7 +104,7 @@ mod tests {
         assert_eq!(record.wait_us(6, START + 60 * SECOND), 0);
     }
 
-    /// Each step that is taken in advance delays the next step by one minute.
+    /// After 15 epoch steps are taken at once, the next step must wait 15 minutes: one minute for each step.
     #[test]
     fn steps_in_advance_delay_the_next_one() {
         let record = StepRecord::default();
@@ -127,7 +131,7 @@ mod models {
 
     use super::*;
 
-    /// Two threads with the same step both pass. With different steps only one of them passes.
+    /// If two threads race to record a step to the same epoch, both succeed. If their epochs differ, only one thread succeeds.
     #[test]
     fn loom_one_step_a_minute() {
         for (first, second, passing) in [(1, 1, 2), (1, 2, 1)] {

@@ -10,7 +10,7 @@ use crate::time_source::SourceFailed;
 /// A value is not a timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidTimestamp {
-    /// What was decoded: `fields`, `hex`, `str`, `json` or `uuid`.
+    /// The format of the invalid value: `fields`, `hex`, `str`, `json` or `uuid`.
     pub form: &'static str,
     pub reason: Cow<'static, str>,
     /// The index of the first wrong character, if there is one.
@@ -37,7 +37,7 @@ pub enum EpochRefusal {
         /// Microseconds until the next step is allowed.
         wait_us: u64,
     },
-    /// Without a quorum, an operator must force the step.
+    /// `Clock::advance_epoch` was called without `force`.
     NeedsForce,
     /// There is no higher epoch.
     Top,
@@ -49,40 +49,41 @@ pub enum ClockError {
     /// A remote timestamp is further ahead than the drift limit allows.
     Drift {
         remote: Timestamp,
-        /// How far it leads this clock's time, in microseconds.
+        /// How far `remote` is ahead of this clock's time, in microseconds.
         offset_us: i64,
         /// The drift limit, inclusive, in microseconds.
         limit_us: i64,
     },
     /// An epoch was refused.
     Epoch {
-        /// The timestamp that proposed it; `None` if an operator did.
+        /// The remote timestamp that contained the refused epoch, or `None` if an operator requested the epoch.
         remote: Option<Timestamp>,
         epoch: u16,
         /// The refused epoch. For [`EpochRefusal::Top`], it is `MAX_EPOCH + 1`.
         proposed: u32,
         why: EpochRefusal,
     },
-    /// A remote timestamp carries this clock's own node, but lies above everything that this clock has issued.
+    /// A remote timestamp carries this clock's node id, but is greater than every timestamp that this clock has issued. Another
+    /// clock may be using the same node id.
     Collision { remote: Timestamp, last: Timestamp },
-    /// A clock with a fixed node was used in a forked child.
+    /// A clock with a fixed node id was used in a forked child process.
     Forked {
-        /// The node, which belongs to the parent.
+        /// The fixed node id, which belongs to the parent process.
         node: u64,
     },
-    /// This epoch has too few timestamps left for the batch. That happens only at the end of the last representable day, which
-    /// holds about 3.5e14 timestamps.
+    /// `Clock::now_many` was asked for more timestamps than remain in this epoch. For that to happen, the clock must use up the
+    /// last representable day, which holds about 3.5e14 timestamps.
     Exhausted { epoch: u16 },
     /// The source could not be read.
     Source(SourceFailed),
-    /// The lease of a shared state ends before the timestamp.
+    /// A clock that is shared between processes could not issue `stamp`, because its lease could not be extended that far.
     Unleased {
         stamp: Timestamp,
         /// The end of the lease (exclusive), in the format of a timestamp's upper 64 bits.
         leased: u64,
         why: Unleased,
     },
-    /// The node cannot be changed, because clocks of other processes use it too.
+    /// The node id cannot be changed, because the clocks of other processes use the same id.
     Shared { node: u64 },
 }
 
