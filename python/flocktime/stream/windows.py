@@ -55,7 +55,7 @@ class Tumbling:
         _set(self, size=duration("size", self.size, SHORTEST), offset=duration("offset", self.offset, -LONGEST))
         if abs(microseconds(self.offset)) >= microseconds(self.size):
             raise ValueError(f"offset must be less than size, got {self.offset} and {self.size} s")
-        if self.offset < 0:  # type: ignore[operator]  # it is a number by now
+        if self.offset < 0:  # type: ignore[operator]  # duration() has converted the offset to a number
             _set(self, offset=duration("offset", self.size + self.offset))  # type: ignore[operator]
 
     def __repr__(self) -> str:
@@ -134,7 +134,7 @@ class Session:
 
 def _zone_name(zone: Any) -> str:
     """Return the name of a time zone, after checking that the zone is available on this host."""
-    from zoneinfo import ZoneInfo, available_timezones  # few programs need it
+    from zoneinfo import ZoneInfo, available_timezones  # imported lazily, because few programs use time zones
 
     name = "UTC" if zone is UTC else getattr(zone, "key", zone)
     if not isinstance(name, str):

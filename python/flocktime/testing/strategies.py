@@ -46,8 +46,8 @@ def timestamps(
 
     Clocks reject timestamps in the last 24 hours of the format's range, in 2112. If you pass the timestamps to a clock, use
     ``max_value=Timestamp(LAST_USABLE_US)``, which also keeps them in epoch 0. The drift limit still applies, unless the clock has
-    ``max_drift=None``. Node ids are often small, so a clock with ``node=1``, such as ``manual_clock``, may also raise
-    ``NodeCollision``.
+    ``max_drift=None``. The generated node ids are often small, so they can equal the clock's own id. A clock with ``node=1``,
+    such as ``manual_clock``, may therefore raise ``NodeCollision``.
 
     Args:
         min_value: The smallest timestamp to generate.

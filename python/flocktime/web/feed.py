@@ -69,7 +69,7 @@ class EventFeed:
     """A bounded log of the latest events, which ``stream`` or a ``LivePage`` sends to browsers as server-sent events.
 
     All readers share the same log. A reader receives a ``"gap"`` event if it is too slow, reconnects too late, or
-    reconnects to a process that has other events.
+    reconnects to another process whose log contains different events.
 
     Args:
         capacity: The maximum number of events to keep, from 1 to 1,000,000.

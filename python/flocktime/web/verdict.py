@@ -24,11 +24,13 @@ class Verdict:
     """The judgement of a member about its flock.
 
     Attributes:
-        tone: ``"wrong"``: an operator has to act; ``"unknown"``: it is not decided which clocks are right; ``"good"``.
-        title: a text in three parts. The second one is the name of the clock that it is about, or empty.
-        reason: how the member knows.
-        remedy: what to do; may be empty.
-        warnings: further problems, such as host names that cannot be resolved.
+        tone: ``"wrong"`` if an operator has to act, ``"unknown"`` if the member cannot tell which clocks are right, and
+            otherwise ``"good"``.
+        title: The headline in three parts, such as ``("This clock, ", "web-1", ", hears no other.")``. The middle part is a
+            clock's name, or is empty.
+        reason: The explanation of the verdict.
+        remedy: What the operator should do. It may be empty.
+        warnings: Further problems, such as host names that cannot be resolved.
     """
 
     tone: Literal["wrong", "unknown", "good"]

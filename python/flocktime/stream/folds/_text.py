@@ -16,7 +16,10 @@ AS_TEXT: Final = " with text=True"
 
 
 class TextFold(ColumnFold):
-    """A fold that does not interpret strings. A subclass is named after its public function: ``_TextMin`` for ``min``."""
+    """A fold that uses strings as they are, instead of reading them as numbers or missing values.
+
+    ``kind`` is derived from the class name, so name a subclass after its public function: ``_TextMin`` for ``min``.
+    """
 
     @property
     def kind(self) -> str:

@@ -23,8 +23,9 @@ class Values(dict[Any, None]):
 
     ``edge`` caches the counts of windows that begin or end with this slice, so the cache is freed together with the slice.
 
-    Each count is cached at both ends of its window, because another window can overwrite the count at one end. For example, a key
-    has values only in slices 1 to 3. The windows with the slices (1, 2) and (1, 2, 3) then compete for the cache in slice 1.
+    Each count is cached at both ends of its window, because another window can overwrite the count at one end. Suppose that a
+    key has values only in slices 1 to 3. One window contains slices 1 and 2, and the next window contains all three. Both lists
+    of slices begin with slice 1, so the two windows overwrite each other's count there.
     """
 
     __slots__ = ("edge",)
@@ -49,7 +50,7 @@ class _Count:
                 if now > before:
                     added.update(islice(reversed(values), now - before))
             for value, times in added.items():
-                if times == len([values for values in slices if value in values]):  # No slice had it before.
+                if times == len([values for values in slices if value in values]):  # The value is new to the window.
                     size += 1
         self.latest = size, array("I", lengths)
         return size
@@ -58,8 +59,8 @@ class _Count:
 class _Edge:
     """A slice's cache of window counts.
 
-    ``union_size`` receives a window as a list of slices. ``as_first`` is the count of a list that begins with this slice, and
-    ``as_last`` is the count of a list that ends with this slice.
+    ``union_size`` receives a window as a list of slices. ``as_first`` caches the number of distinct values in a window whose
+    list begins with this slice. ``as_last`` does the same for a window whose list ends with this slice.
     """
 
     def __init__(self) -> None:
@@ -72,8 +73,8 @@ class _Edge:
 def union_size(slices: list[Values]) -> int:
     """The number of different values in consecutive slices of one key."""
     lengths = list(map(len, slices))
-    # Do not cache small windows. The threshold per slice grows with the number of slices, because each overlapping window caches
-    # the lengths of all its slices. Those lengths could otherwise take more memory than the values.
+    # Do not cache the count of a window with few values. With n slices per window, n overlapping windows can each cache n
+    # lengths, which could take more memory than the values. So for a large n, the threshold grows with n squared.
     if sum(lengths) <= len(slices) * max(_FEW, len(slices) // _FEW):
         return len(set().union(*slices))
     first, last = _edge(slices[0]), _edge(slices[-1])
@@ -88,6 +89,6 @@ def union_size(slices: list[Values]) -> int:
 
 
 def _edge(values: Values) -> _Edge:
-    if not hasattr(values, "edge"):  # Most slices never need it.
+    if not hasattr(values, "edge"):  # Create the cache lazily, because most slices never need it.
         values.edge = _Edge()
     return values.edge
