@@ -9,7 +9,8 @@ from bisect import bisect_left, bisect_right
 from itertools import chain, pairwise
 from typing import Any, Final
 
-#: Up to this many values, a simpler algorithm can be used: inserting values one by one, or sorting instead of bisecting.
+#: The size limit for the simpler algorithms. ``Sample`` may insert up to this many new values one by one. A search by rank
+#: stops bisecting and sorts the rest once the runs have at most this many candidates on average.
 _FEW: Final = 32
 #: New values are inserted one by one only if that shifts at most this many list items. The limit bounds the insertion time.
 _MAX_MOVES: Final = 200_000
@@ -36,7 +37,7 @@ class Sample(list[Any]):
         """Sort the new values, and return all runs."""
         if self.bounds[-1] < len(self):
             self._sort_new()
-        if len(self.bounds) == 2:  # most samples
+        if len(self.bounds) == 2:  # Most samples consist of a single run.
             return [(self, 0, len(self))]
         return [(self, start, end) for start, end in pairwise(self.bounds)]
 
@@ -47,7 +48,8 @@ class Sample(list[Any]):
             for index in range(bounds[-1], end):
                 value = self[index]
                 place = bisect_right(self, value, 0, index)
-                del self[index]  # No call follows, so an interrupt cannot lose the value.
+                # These two lines contain no call, so a signal handler cannot raise between them and lose the value.
+                del self[index]
                 self[place:place] = (value,)
             self.bounds = (0, end)
             return
