@@ -20,7 +20,7 @@ pub(crate) enum Source {
     /// Caches a reading of another source for up to a millisecond, and extrapolates from it with the CPU counter.
     Counted(Arc<CountedSource<Source, Tsc>>),
     Os(OsSource),
-    /// The time of a flock. When the flock is not steering the clock, the time normally comes from a base source.
+    /// The time of a flock. [`SteeredSource`] describes what happens while no flock steers the clock.
     Steered(Arc<SteeredSource<Source, dyn GuidanceSource>>),
     Manual(ManualSource),
     Skewed(Arc<SkewedSource<Source>>),
@@ -30,8 +30,8 @@ pub(crate) enum Source {
 impl Source {
     /// Converts the argument `source`. `None` selects the OS clock.
     pub(crate) fn from_python(source: Option<&Bound<'_, PyAny>>) -> PyResult<Self> {
-        // All clocks that get the OS clock from here share one calibration of the CPU counter. The initialisation runs no Python
-        // code, so `os.fork()` cannot interrupt it.
+        // The default source is created once, so that the clocks that use it share one calibration of the CPU counter. The
+        // initialisation runs no Python code, so `os.fork()` cannot interrupt it.
         static OS_CLOCK: OnceLock<Source> = OnceLock::new();
         let Some(source) = source else { return Ok(OS_CLOCK.get_or_init(|| Self::Os(OsSource).counted()).clone()) };
         if let Ok(manual) = source.cast::<PyManualSource>() {

@@ -1,4 +1,4 @@
-//! The source classes of Python: `ManualSource`, `SkewedSource` and `FlockSource`.
+//! The time sources that are exposed as Python classes: `ManualSource`, `SkewedSource` and `FlockSource`.
 
 use std::sync::Arc;
 
@@ -146,10 +146,11 @@ impl PySkewedSource {
 
 /// The time of a flock, as a source for clocks.
 ///
-/// If the member has a host page, this is the source of the page's clock. Otherwise, this source falls back to its base source
-/// (normally the OS clock) before the flock has synchronised, and also in a forked child.
+/// If the flock member has a host page, this is the same source that the page's clock reads. Without a host page, this source
+/// falls back to its base source (normally the OS clock) before the flock has synchronised, and also in a forked child.
 ///
-/// Calling it returns nanoseconds since 1970. It raises ``NotReady`` if the flock refuses timestamps until it has synchronised.
+/// Calling the source returns nanoseconds since 1970. The call raises ``NotReady`` if the flock is still waiting to synchronise
+/// and is configured to refuse timestamps until then.
 #[pyclass(frozen, module = "flocktime._core", name = "FlockSource")]
 pub(crate) struct PyFlockSource(pub(crate) Source);
 

@@ -17,7 +17,7 @@ use pyo3::prelude::*;
 
 use crate::timestamp::PyTimestamp;
 
-/// The layout of `Timestamp` objects, if they consist of only the object header and the 16-byte value.
+/// The memory layout of a plain `Timestamp` object, which contains only the object header and the 16-byte value.
 struct Plain {
     /// The `Timestamp` type. The module keeps it alive until the interpreter exits.
     class: *mut ffi::PyTypeObject,
@@ -156,7 +156,8 @@ pub(crate) fn require_main_interpreter() -> PyResult<()> {
     Err(PyImportError::new_err("this is a subinterpreter")) // `_backend.py` adds the remedy to the message.
 }
 
-/// Measures a sample object. If its layout is as expected, this module allocates and frees timestamps from now on.
+/// Checks the memory layout of a sample `Timestamp` object. If the layout is as expected, this module takes over allocating and
+/// freeing timestamps from `PyO3`.
 pub(crate) fn install(py: Python<'_>) -> PyResult<()> {
     let sample = Bound::new(py, PyTimestamp(Timestamp::MAX))?;
     if let Some(plain) = measure(&sample) {

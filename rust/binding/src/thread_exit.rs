@@ -31,7 +31,7 @@ unsafe extern "C" {
         context: *mut c_void,
     ) -> c_int;
 
-    /// The compiler creates this pointer, in writable memory, and the unwind tables refer to it.
+    /// The pointer through which the unwind tables find the personality function. The compiler places it in writable memory.
     #[link_name = concat!("DW.ref.", env!("PERSONALITY_SYMBOL"))]
     static PERSONALITY: AtomicPtr<c_void>;
 }

@@ -12,8 +12,8 @@ use pyo3::types::PyBytes;
 
 use crate::lazy_object::interned;
 
-/// The limit on buffered spans (170 MB). Spans are buffered so that they can be grouped by trace. When the limit is reached,
-/// traces are processed to make room, even though they may be incomplete.
+/// The limit on the number of buffered spans, which corresponds to 170 MB. Spans are buffered so that they can be grouped by
+/// trace. When the limit is reached, traces are processed to make room, even though they may be incomplete.
 const LIMIT: usize = 1 << 21;
 /// `read_calls` passes a batch to Python once it has collected at least this many calls, and at the end of the input.
 const CALLS: usize = 1 << 14;
@@ -54,7 +54,8 @@ struct Lines {
 }
 
 impl Lines {
-    /// Calls Python. After an error there are no more calls.
+    /// Runs `work` on the Python object. If `work` fails, this stores the exception in `self.error` and returns `Stopped`. Later
+    /// calls then return `Stopped` without running `work`.
     fn call<T>(&self, work: impl FnOnce(&Bound<'_, PyAny>) -> PyResult<T>) -> Result<T, Stopped> {
         Python::attach(|py| {
             let kept = || self.error.lock().expect("no thread panics while it holds this");
@@ -217,8 +218,8 @@ pub(crate) fn read_edges(lines: &Bound<'_, PyAny>, files: u16, with_messages: bo
 
 /// Find the calls in the traces, and pass them to ``lines.calls`` in batches. Unusual traces go to ``lines.trace`` instead.
 ///
-/// Returns the number of requests and the number of detected splits. A trace is split if its spans are too far apart in the
-/// input.
+/// Returns the number of requests and the number of detected splits. A request is one service's unit of work that makes calls or
+/// answers a call. A trace is split if its spans are too far apart in the input.
 #[pyfunction]
 pub(crate) fn read_calls(lines: &Bound<'_, PyAny>, files: u16) -> PyResult<(usize, u64)> {
     reading(lines, |lines| {

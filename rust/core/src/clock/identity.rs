@@ -115,8 +115,10 @@ pub(super) struct Reasons {
     pub(super) advance: Option<String>,
 }
 
-/// [`Reasons`] behind a lock. A fork may copy the lock while another thread holds it, and that thread does not exist in the
-/// child: the child then goes on without the reasons.
+/// [`Reasons`] behind a lock.
+///
+/// If the process forks while another thread holds the lock, the lock is never released in the child. In that child, `get`
+/// returns empty reasons and `change` does nothing.
 #[derive(Debug)]
 pub(super) struct LockedReasons {
     /// The fork generation in which the lock was created. In a forked child, the thread that holds the lock may not exist.
@@ -156,14 +158,16 @@ impl LockedReasons {
 mod tests {
     use super::*;
 
-    /// A forked child knows its parent's reasons. If a thread of the parent held the lock, the child goes on without them.
+    /// A forked child inherits its parent's `Reasons`. If the lock was held during the fork, the child reads empty reasons
+    /// instead of blocking.
     #[test]
     fn a_child_does_not_wait_for_a_lock_that_its_parent_held() {
         let mut locked = LockedReasons::new();
         let reset = |locked: &LockedReasons, reason: &str| locked.change(|reasons| reasons.reset = Some(reason.into()));
         reset(&locked, "first");
         locked.change(|reasons| reasons.advance = Some("drill".into()));
-        locked.generation = locked.generation.wrapping_sub(1); // as in a child
+        // Simulate a lock that was inherited through a fork.
+        locked.generation = locked.generation.wrapping_sub(1);
         reset(&locked, "second");
         let Reasons { reset: known, advance } = locked.get();
         assert_eq!((known.as_deref(), advance.as_deref()), (Some("second"), Some("drill")));

@@ -24,7 +24,7 @@ pub(super) struct JoiningWindow {
     /// The time and counter of the latest automatic timestamp, or zero if there is none yet. [`CLOSED`] means that the window is
     /// known to be closed. Other values do not prove that the window is open: use [`Clock::is_joining`] to check.
     side_state: AtomicU64,
-    /// The monotonic time at which the window closes at the latest.
+    /// The window's deadline, in monotonic time. The window can also close earlier.
     until_ns: u64,
 }
 
@@ -49,9 +49,11 @@ impl<S: TimeSource> Clock<S> {
         if self.joining.side_state.load(Ordering::Relaxed) == CLOSED { self.now() } else { self.now_while_joining() }
     }
 
-    /// Issues a timestamp, and records whether the window is still open. The check runs inside the compare-and-swap loop, so it
-    /// never misses a concurrent `now`. Two concurrent calls of this method may close the window early. Untrusted timestamps
-    /// can then raise the epoch only one step at a time.
+    /// Issues an automatic timestamp, and records whether the joining window is still open.
+    ///
+    /// The window is checked inside the compare-and-swap loop, so the check never misses a concurrent [`Clock::now`]. Two
+    /// concurrent calls of this method may close the window early. Once the window is closed, untrusted timestamps can raise the
+    /// epoch only one step at a time.
     #[cold]
     fn now_while_joining(&self) -> Result<Timestamp, ClockError> {
         let mut physical = self.read_physical()?;

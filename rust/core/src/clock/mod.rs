@@ -29,7 +29,7 @@ pub struct Config {
     pub fresh_node: Box<dyn Fn() -> u64 + Send + Sync>,
     /// How the clock judges remote timestamps.
     pub policies: Policies,
-    /// The clock starts after this timestamp, whose physical time must not exceed [`HORIZON`].
+    /// The clock's first timestamp will be greater than `last`. The physical time of `last` must not exceed [`HORIZON`].
     pub last: Option<Timestamp>,
     /// The clock starts in this epoch, unless `last` has a higher one.
     pub epoch: u16,
@@ -47,8 +47,8 @@ impl Config {
 ///
 /// Every method takes `&self` and may be called from any thread. [`Clock::now`] and [`Clock::update`] read the source, and then
 /// update the state with a compare-and-swap. They are normally lock-free, but can block in the source, or while they wait for the
-/// lease of a shared state. They never block to record a refused node or a jump of the source. If two threads record at the same
-/// time, one record may therefore be lost.
+/// lease of a shared state. They never block to add a refused node or a jump of the source to the statistics. If two threads add
+/// an entry at the same time, one entry may therefore be lost.
 ///
 /// [`Clock::reset`], [`Clock::advance_epoch`] and [`Clock::stats`] briefly hold a lock, but never while they read the source.
 ///
@@ -94,8 +94,10 @@ impl<S: TimeSource> Clock<S> {
         Self::with_state(ClockState::own(start.max(last)), source, config)
     }
 
-    /// A clock that shares its state with clocks of other processes. No two of them issue the same timestamp, and all carry the
-    /// node of the shared state. The node, epoch and last timestamp in `config` are not used, and [`Clock::reset`] is refused.
+    /// Creates a clock that shares its state with clocks in other processes.
+    ///
+    /// These clocks all use the node id of the shared state, and never issue the same timestamp. The fields `node`, `epoch` and
+    /// `last` of `config` are ignored, and [`Clock::reset`] returns an error.
     pub fn sharing(place: Arc<dyn LeasedState>, source: S, config: Config) -> Self {
         Self::with_state(ClockState::Shared(place), source, Config { node: None, last: None, ..config })
     }
@@ -122,8 +124,9 @@ impl<S: TimeSource> Clock<S> {
     ///
     /// # Errors
     ///
-    /// [`ClockError::Source`] if the source cannot be read, [`ClockError::Forked`] for a fixed node
-    /// in a forked child, and [`ClockError::Unleased`] if the lease of a shared state could not be extended.
+    /// - [`ClockError::Source`] if the source cannot be read.
+    /// - [`ClockError::Forked`] if the clock has a fixed node id and was inherited through a fork.
+    /// - [`ClockError::Unleased`] if the lease of a shared state could not be extended.
     #[inline(always)] // saves 5 ns of a 46 ns call, because the large `Result` need not be copied
     pub fn now(&self) -> Result<Timestamp, ClockError> {
         let mut physical = self.read_physical()?;
@@ -157,7 +160,7 @@ impl<S: TimeSource> Clock<S> {
         Ok(Run { first, count: more + 1 })
     }
 
-    /// How far a remote timestamp leads this clock's time, in microseconds. The clock does not change.
+    /// Returns how far `remote` is ahead of the source's current time, in microseconds. The clock does not change.
     ///
     /// # Errors
     ///
@@ -166,8 +169,10 @@ impl<S: TimeSource> Clock<S> {
         Ok(remote.physical_us() as i64 - self.reference()? as i64)
     }
 
-    /// Returns the clock's latest timestamp, if any. Until the clock issues a timestamp, this is normally [`Config::last`]. The
-    /// next timestamp will be greater, unless the clock is reset.
+    /// Returns the clock's latest timestamp, if any. The next timestamp will be greater, unless the clock is reset.
+    ///
+    /// A new clock with a private state returns [`Config::last`], unless that value was clamped to [`HORIZON`] or its epoch is
+    /// below [`Config::epoch`].
     pub fn last(&self) -> Option<Timestamp> {
         let state = self.latest();
         match self.loaded {
@@ -190,7 +195,7 @@ impl<S: TimeSource> Clock<S> {
         self.latest().epoch()
     }
 
-    /// How far this clock's timestamps lead its source, in microseconds; zero if they do not.
+    /// Returns how many microseconds the latest timestamp is ahead of the source's current time, or zero if it is not ahead.
     ///
     /// # Errors
     ///
@@ -248,9 +253,10 @@ impl<S: TimeSource> Clock<S> {
 
     /// The slow path of [`Clock::issue`], which extends the lease of the shared state and tries again.
     ///
-    /// The source is read again after each renewal, so that one slow disk write does not result in an old timestamp. However, if
-    /// every write takes longer than the lease lasts, the lease never covers the new reading. From the second renewal on, the
-    /// clock therefore falls back to the previous reading if the new reading is not covered.
+    /// The source is read again after each renewal, so that one slow disk write does not result in an old timestamp.
+    ///
+    /// If every write takes longer than the lease lasts, each new reading is already past the end of the lease. To avoid an
+    /// endless loop, the clock then also tries the reading from before the write, starting with the second renewal.
     #[cold]
     fn issue_beyond_lease(
         &self,
@@ -289,7 +295,8 @@ impl<S: TimeSource> Clock<S> {
         self.state.prefetch();
         let wall_us = self.source.wall_us()?;
         if self.is_copied() {
-            self.enter_child()?; // after the reading, because a source written in Python may itself fork
+            // Handle a fork after reading the source, because a source written in Python may itself fork.
+            self.enter_child()?;
         }
         Ok(self.to_physical(wall_us))
     }
@@ -324,7 +331,7 @@ fn clamped(wall_us: i64) -> u64 {
     u64::try_from(wall_us).unwrap_or(0).min(HORIZON)
 }
 
-/// The consecutive timestamps that one call reserved.
+/// An iterator over the consecutive timestamps that one call of [`Clock::now_many`] issued.
 #[derive(Clone, Debug)]
 pub struct Run {
     first: Timestamp,

@@ -13,8 +13,10 @@ use crate::{ClockError, EpochRefusal, Timestamp};
 struct Uncommon;
 
 impl<S: TimeSource> Clock<S> {
-    /// Issues the timestamp of a receive event: merges `remote` and ticks. `on_drift` replaces the clock's own policy;
-    /// `trusted` accepts any epoch.
+    /// Merges `remote`, and issues the timestamp of the receive event.
+    ///
+    /// If `on_drift` is given, it overrides the clock's drift policy for this call. If `trusted` is true, the clock accepts any
+    /// epoch from `remote`.
     ///
     /// # Errors
     ///
@@ -38,7 +40,9 @@ impl<S: TimeSource> Clock<S> {
         }
     }
 
-    /// Merges all timestamps, or none of them, and ticks once. Only the first [`MAX_BATCH`] are merged.
+    /// Merges a batch of timestamps, and issues one new timestamp.
+    ///
+    /// Timestamps after the first [`MAX_BATCH`] are ignored. If one timestamp is refused, nothing is merged.
     ///
     /// # Errors
     ///

@@ -18,7 +18,7 @@ pub(super) enum ClockState {
 
 pub(super) struct Line {
     word: AtomicU128,
-    /// Never read: see [`ClockState::prefetch`].
+    /// [`ClockState::prefetch`] writes to this byte to fetch the cache line. Nothing reads the byte.
     spare: AtomicU8,
 }
 
@@ -52,7 +52,8 @@ impl ClockState {
         }
     }
 
-    /// Replaces the state by `next(state)`, as [`advance`] does.
+    /// Replaces the state with `next(state)`, and returns the new state. This is a compare-and-swap loop, so `next` may run
+    /// several times.
     #[inline(always)]
     pub(super) fn advance<E>(
         &self,
