@@ -26,7 +26,8 @@ pub struct Guidance {
     pub raises_limit: bool,
     /// Whether the source fails with [`SourceFailed::NotReady`] while the discipline is not in force.
     pub refuse: bool,
-    /// The error bound against UTC at the counter value `discipline.h0_ns`, in nanoseconds. `None` if no error bound is known.
+    /// The error bound against UTC in nanoseconds, or `None` if it is unknown. The bound applies at the moment when the
+    /// oscillator reads `discipline.h0_ns`.
     pub error_ns: Option<u64>,
     /// Whether the error bound was extrapolated from an earlier round.
     pub holdover: bool,
@@ -35,11 +36,12 @@ pub struct Guidance {
 const IN_FORCE: u64 = 1;
 const REFUSE: u64 = 2;
 const HOLDOVER: u64 = 8;
-/// Encodes `None` in a word. If this value is read as a drift limit, it restricts nothing, because it equals half a million
-/// years.
+/// The word that represents `None`. As a drift limit, this value would be half a million years, so it restricts nothing.
 const NONE: u64 = u64::MAX;
-/// The bit that encodes `Guidance::raises_limit` in the word that holds the drift limit. Pre-releases do not know this bit.
-/// They read the word as a huge limit, and so keep their own limit.
+/// The bit of [`Guidance::limit_word`] that stores `raises_limit`.
+///
+/// A host page may be shared with a pre-release of flocktime that does not know this bit. If the bit is set, the pre-release
+/// reads the word as a huge drift limit, so its clocks keep their own limits.
 const RAISES_LIMIT: u64 = 1 << 63;
 
 impl Guidance {
@@ -77,9 +79,10 @@ impl Guidance {
         }
     }
 
-    /// Returns the error bound against UTC at the raw counter value `h_ns`. The bound equals `error_ns` at `discipline.h0_ns`,
-    /// and then grows by the applied slews and the oscillator's possible drift. Returns `None` if no bound is known, or if `h_ns`
-    /// is before `discipline.h0_ns`.
+    /// Returns the error bound against UTC at the moment when the oscillator reads `h_ns`.
+    ///
+    /// The bound equals `error_ns` at `discipline.h0_ns`, and then grows by the applied slews and the oscillator's possible
+    /// drift. Returns `None` if no bound is known, or if `h_ns` is before `discipline.h0_ns`.
     ///
     /// The bound is marked as holdover if `self.holdover` is set, or if the discipline is older than its `slew_ns`, which is
     /// normally two rounds.
@@ -99,7 +102,7 @@ impl Guidance {
 #[derive(Debug)]
 pub struct Steering {
     guidance: SeqLatch<{ Guidance::WORDS }>,
-    /// A copy of the limit word outside the latch, because checking a received timestamp needs only this word.
+    /// A copy of [`Guidance::limit_word`], so that a clock can get the drift limit without reading all of `guidance`.
     limit_us: AtomicU64,
     generation: u32,
 }
@@ -115,8 +118,9 @@ impl Default for Steering {
 }
 
 impl Steering {
-    /// Replaces the guidance. Returns false, and publishes nothing, if another thread is publishing at the same time. That is a
-    /// defect, because each flock has one member in a process.
+    /// Replaces the guidance. Returns false, and publishes nothing, if another thread is publishing at the same time.
+    ///
+    /// Concurrent calls indicate a bug, because each flock has only one member in a process.
     #[must_use = "false: another thread was publishing, and nothing was published"]
     pub fn publish(&self, guidance: &Guidance) -> bool {
         let written = self.guidance.try_write(guidance.to_words());
@@ -131,7 +135,7 @@ impl Steering {
         self.guidance.read(Guidance::from_words)
     }
 
-    /// Whether this is the copy in a forked child.
+    /// Returns whether the current process inherited this `Steering` through a fork.
     #[inline]
     pub fn is_copied(&self) -> bool {
         self.generation != fork::generation()
@@ -140,7 +144,7 @@ impl Steering {
 
 /// Where a [`SteeredSource`] reads the guidance that it follows.
 pub trait GuidanceSource: Send + Sync {
-    /// Returns the guidance to follow, and the current raw counter value. `Ok(None)` tells the caller to read `base` instead.
+    /// Returns the guidance to follow and the oscillator's current time. `Ok(None)` tells the caller to read `base` instead.
     ///
     /// # Errors
     ///
@@ -148,10 +152,11 @@ pub trait GuidanceSource: Send + Sync {
     /// implementation may also return an error from `base`.
     fn guidance(&self, base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed>;
 
-    /// The flock's current drift limit, as [`Guidance::limit_word`] returns it; `u64::MAX` for none.
+    /// Returns the flock's current drift limit, encoded by [`Guidance::limit_word`]. `u64::MAX` means that the flock sets no
+    /// limit.
     fn limit_us(&self) -> u64;
 
-    /// The raw counter that the guidance refers to.
+    /// Returns the oscillator's time in nanoseconds. [`Guidance::discipline`] converts this time to the flock's time.
     fn raw_ns(&self, base: &dyn TimeSource) -> u64 {
         base.raw_ns()
     }
@@ -165,7 +170,7 @@ impl GuidanceSource for Steering {
         if self.is_copied() {
             return Ok(None);
         }
-        // Read the counter inside the closure, so that `read` takes a new counter value if it retries with newer guidance.
+        // Call `raw_ns()` inside the closure, so that the time is read again if `read` retries with newer guidance.
         self.guidance.read(|words| match Guidance::from_words(words) {
             guidance if guidance.in_force => Ok(Some((guidance, base.raw_ns()))),
             guidance if guidance.refuse => Err(SourceFailed::NotReady),
@@ -234,8 +239,9 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> TimeSource for SteeredSource<S, 
                 slope: discipline.slope_at(raw_ns),
                 holds_ns: discipline.holds_ns(raw_ns),
             }),
-            // The slope must be relative to this source's `steady_ns`, which is the raw counter. That slope is unknown, so
-            // assume 1. A rate error of 50 ppm adds only 50 ns when a reading is extrapolated for a millisecond.
+            // The slope must be relative to this source's `steady_ns()`, which reads the oscillator. The base's rate relative to
+            // the oscillator is unknown, so assume 1. If that is wrong by 50 ppm, extrapolating for 1 ms adds only 50 ns of
+            // error.
             None => Ok(Reading { slope: 1.0, ..self.base.reading()? }),
         }
     }

@@ -22,7 +22,7 @@ pub enum SourceFailed {
 pub struct Reading {
     /// Nanoseconds since 1970-01-01 UTC.
     pub wall_ns: i64,
-    /// How many nanoseconds wall time moves in a nanosecond of [`TimeSource::steady_ns`].
+    /// The rate of wall time relative to [`TimeSource::steady_ns`]. For example, 1.05 means that wall time runs 5 % faster.
     pub slope: f64,
     /// For how long the slope holds, in nanoseconds of [`TimeSource::steady_ns`].
     pub holds_ns: u64,
@@ -50,13 +50,15 @@ pub trait TimeSource: Send + Sync {
     /// Nanoseconds since a fixed start. They never go back.
     fn monotonic_ns(&self) -> u64;
 
-    /// Returns the oscillator's time, in nanoseconds since a fixed start. Where the platform has a raw clock, no daemon slews or
-    /// sets this time. The default is monotonic time. The result may go back in a source that simulates a broken oscillator.
+    /// Returns the oscillator's time, in nanoseconds since a fixed start.
+    ///
+    /// If the platform has a raw clock, no time daemon slews or sets this time. The result may go backwards in a source that
+    /// simulates a broken oscillator. The default implementation returns [`TimeSource::monotonic_ns`].
     fn raw_ns(&self) -> u64 {
         self.monotonic_ns()
     }
 
-    /// Wall time with its slope.
+    /// Returns the wall time and the rate at which it advances.
     ///
     /// # Errors
     ///
@@ -65,7 +67,8 @@ pub trait TimeSource: Send + Sync {
         Ok(Reading { wall_ns: self.wall_ns()?, slope: 1.0, holds_ns: u64::MAX })
     }
 
-    /// Returns the time base of [`Reading::slope`], in nanoseconds. The CPU's counter is calibrated against this time.
+    /// Reads the clock against which [`Reading::slope`] is measured, and returns its time in nanoseconds. `CountedSource` also
+    /// uses that clock to calibrate the CPU's counter.
     fn steady_ns(&self) -> u64 {
         self.monotonic_ns()
     }
@@ -107,7 +110,8 @@ struct Manual {
 }
 
 impl ManualSource {
-    /// A source that starts at `start_us` microseconds since 1970; `None` if that does not fit 64 bits of nanoseconds.
+    /// Creates a source that starts at `start_us` microseconds since 1970. Returns `None` if converting `start_us` to nanoseconds
+    /// overflows an `i64`.
     pub fn new(start_us: i64) -> Option<Self> {
         let wall_ns = start_us.checked_mul(1000)?;
         Some(Self(Arc::new(Mutex::new(Manual { wall_ns, ..Manual::default() }))))
@@ -160,7 +164,7 @@ impl ManualSource {
         self.state().error_ns = error_ns;
     }
 
-    /// A reading with the error bound that was set.
+    /// Returns the current reading, with the error bound from [`ManualSource::set_error_bound`].
     pub fn bounded_reading(&self) -> BoundedReading {
         let state = self.state();
         BoundedReading::of_source(state.held_ns.unwrap_or(state.wall_ns), state.error_ns)

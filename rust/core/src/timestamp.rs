@@ -7,8 +7,8 @@ use crate::layout::{EPOCH_SHIFT, LOGICAL_SHIFT, MAX_LOGICAL, MAX_NODE, MAX_PHYSI
 
 /// A hybrid logical timestamp: epoch, physical microseconds, logical counter and node, as [`crate::layout`] describes.
 ///
-/// Timestamps compare like their integers. The bytes are big-endian, so that `memcmp`, a database index and the text forms give
-/// the same order.
+/// Timestamps are compared as 128-bit integers. They are encoded in big-endian order, so `memcmp` and database indexes sort them
+/// correctly. The text forms sort in the same order.
 ///
 /// ```
 /// use flocktime_core::Timestamp;
@@ -19,8 +19,8 @@ use crate::layout::{EPOCH_SHIFT, LOGICAL_SHIFT, MAX_LOGICAL, MAX_NODE, MAX_PHYSI
 /// assert!(Timestamp::new(1 << 52, 0, 0, 0).is_err());
 /// # Ok::<(), flocktime_core::InvalidTimestamp>(())
 /// ```
-// Align to 8 bytes instead of 16, for speed. With 16, the tag of a `Result` is 16 bytes wide too. The compiler writes that tag in
-// two halves and reads it as a whole, which stalls the CPU for 8 ns in a call of 50 ns.
+// Align to 8 bytes instead of 16, for speed. With 16-byte alignment, the tag of a `Result` is also 16 bytes wide. The compiled
+// code then writes that tag in two halves and reads it as a whole. This stalls the CPU for 8 ns, in a call that takes 50 ns.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(C, packed(8))]
 pub struct Timestamp(u128);
@@ -35,7 +35,7 @@ impl Timestamp {
     ///
     /// # Errors
     ///
-    /// [`InvalidTimestamp`] for a field that does not fit its bits.
+    /// [`InvalidTimestamp`] if a value is too large for its field. For example, `logical` must fit in 12 bits.
     pub fn new(physical_us: u64, logical: u16, node: u64, epoch: u16) -> Result<Self, InvalidTimestamp> {
         if physical_us > MAX_PHYSICAL {
             return Err(InvalidTimestamp::range("fields", "physical_us", MAX_PHYSICAL, None));
@@ -90,7 +90,7 @@ impl Timestamp {
         self.0
     }
 
-    /// The timestamp of an integer. Every integer of 128 bits is valid.
+    /// Converts an integer to a timestamp. Every `u128` is a valid timestamp.
     #[inline]
     pub const fn from_u128(value: u128) -> Self {
         Self(value)

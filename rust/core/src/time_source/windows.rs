@@ -1,6 +1,7 @@
 //! The clocks of Windows.
 //!
-//! `std` calls `GetSystemTimePreciseAsFileTime`, which has steps of 100 ns, and `QueryPerformanceCounter`, which nothing slews.
+//! For wall time, `std` calls `GetSystemTimePreciseAsFileTime`, which has a resolution of 100 ns. For monotonic time, it calls
+//! `QueryPerformanceCounter`, which is never slewed.
 
 use std::sync::LazyLock;
 use std::time::{Duration, Instant, UNIX_EPOCH};
