@@ -63,9 +63,9 @@ impl Setback {
 
     /// Raises the lead again if the reference has returned to the flock's former time.
     ///
-    /// For example, after a setback of 8 s, the reference is about 8 s ahead of the flock (`distance_ns`). The lead then becomes
-    /// at least 8 s. A member that did not take part in the setback takes its size from `claimed_ns`, the lead that the peers
-    /// report.
+    /// For example, suppose that the flock has stepped back by 8 s. If the reference later moves to about 8 s ahead of the flock
+    /// (`distance_ns`), the lead becomes at least 8 s. A member that did not take part in the setback takes the setback's size
+    /// from `claimed_ns`, the lead that the peers report.
     fn allow_former_time(&mut self, distance_ns: f64, claimed_ns: u64, now: Now) {
         let is_at_reference = |ns: &u64| (distance_ns - *ns as f64).abs() <= FAR_NS;
         if let Some(former_ns) = [self.former_ns, claimed_ns].into_iter().find(is_at_reference) {
