@@ -1,4 +1,5 @@
-//! Calculates robust averages. Wrong values have little effect on the result, as long as they are a minority.
+//! Calculates robust averages. Wrong values have little effect on the result, as long as fewer than two fifths of the
+//! values are wrong.
 
 /// An outlier filter, which admits the values within `width` of `centre`.
 #[derive(Clone, Copy, Debug, PartialEq)]

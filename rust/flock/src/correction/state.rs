@@ -134,7 +134,8 @@ impl StateRule {
         self.rated >= SETTLING_ROUNDS
     }
 
-    /// Whether the member is degraded: its clock is far from a quorum, so its timestamps follow the quorum's time instead.
+    /// Whether the member is degraded: its clock is far from a quorum. Its timestamps then follow the quorum's time instead,
+    /// unless the member is only monitoring.
     pub fn degraded(&self) -> bool {
         self.degraded
     }
