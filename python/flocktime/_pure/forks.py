@@ -1,4 +1,4 @@
-"""Track the fork generation, which increases by one in each forked child, and replace the locks that a child inherits."""
+"""Track the fork generation, which increases by one in each forked child, and replace the registered locks in the child."""
 
 from __future__ import annotations
 
