@@ -50,8 +50,8 @@ pub struct Settings {
     /// Whether the member may propose or support an automatic step to the reference, based on its own evidence. Even if this is
     /// false, the member follows the flock's steps and an operator's orders.
     pub auto_step: bool,
-    /// A synchronised member tightens its drift limit, but not below this many nanoseconds. This setting is capped at
-    /// `tuning.max_drift_ns`.
+    /// A member that stays synchronised normally tightens its drift limit, but not below this many nanoseconds. This setting is
+    /// capped at `tuning.max_drift_ns`.
     pub min_drift_ns: f64,
     /// The parameters of the control loop.
     pub tuning: Tuning,
