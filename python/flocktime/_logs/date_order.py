@@ -17,7 +17,7 @@ class DateOrder:
     """
 
     def __init__(self) -> None:
-        #: Maps each spelling and candidate date order to the dates seen so far. Each date is stored as days since 1970.
+        #: Maps each spelling and candidate date order to the dates collected so far. Each date is stored as days since 1970.
         self._days = defaultdict[str, dict[str, set[int]]](dict)
         self._decided: dict[str, str] = {}
 
