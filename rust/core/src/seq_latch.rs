@@ -47,7 +47,8 @@ pub struct SeqLatch<const N: usize> {
     /// The number of writes. Its lowest bit is the index of the valid copy.
     version: AtomicU64,
     copies: [[AtomicU64; N]; 2],
-    /// The lock that excludes other writers. It contains the writer's fork generation plus one, or [`NO_WRITER`] if it is free.
+    /// The lock that [`SeqLatch::try_update`] takes to exclude other writers. It contains the writer's fork generation plus one,
+    /// or [`NO_WRITER`] if it is free.
     writer: AtomicU64,
 }
 

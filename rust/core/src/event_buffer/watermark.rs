@@ -9,8 +9,8 @@ impl<T, S: TimeSource> EventBuffer<T, S> {
     /// Returns the watermark: every event that is dequeued later has a greater timestamp. The watermark never goes back.
     ///
     /// By default, the buffer issues all timestamps. While the buffer contains events, the watermark advances to the time of the
-    /// last removed event. If the buffer is empty, this call advances the watermark to the clock's current time, and ensures that
-    /// all later events get greater timestamps.
+    /// last removed event, unless the watermark is already later. If the buffer is empty, this call advances the watermark to the
+    /// clock's current time, and ensures that all later events get greater timestamps.
     ///
     /// If `max_delay_us` is set, each new watermark is instead just below the clock's time minus that delay. The new watermark is
     /// *pending* until the events that were already in the buffer have been dequeued. Meanwhile, this method returns the previous
