@@ -94,8 +94,8 @@ class Log:
         first: the head of the linked list of unapplied messages, if the log has lanes.
         moved_at: approximately when the log last advanced. This time is updated only when the buffer reads the clock.
         standstill: the start and end of the latest period in which the log was idle for longer than ``max_wait``.
-        start: the position just before the first new message. For example, it is 99 if that message had position 100. Messages
-            that are replayed after a restart are not new.
+        start: normally the position just before the first new message. For example, it is 99 if that message had position 100.
+            Messages that are replayed after a restart are not new.
         replayed: while old messages are replayed after a restart, the position of the latest replayed message. It is 0 if there
             is no replay, or once the replay has reached the saved position.
         warnings: the kinds of warnings that have been logged.

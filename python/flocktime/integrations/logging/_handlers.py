@@ -215,7 +215,8 @@ class EventBufferHandler(_Handler):
     timestamp, for example from ``stamp_logs``, keeps it. Other records get their timestamp from the buffer.
 
     Logging calls do not block, unless the buffer was created with ``overflow="block"``. If the buffer rejects a record,
-    ``handleError`` is called. If one of ``handlers`` makes a logging call while the buffer is full, that record is dropped.
+    ``handleError`` is called. However, if one of ``handlers`` makes a logging call and the full buffer rejects that record, the
+    record is dropped silently.
 
     If the clock cannot issue a timestamp, ``handleError`` reports the error once, and ``handlers`` receive the record without a
     timestamp. Without ``handlers``, the record is lost, because the buffer rejects it.
