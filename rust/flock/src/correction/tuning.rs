@@ -30,7 +30,7 @@ pub struct Tuning {
     pub gate_min_ns: f64,
     /// The largest gate of a member that has joined and has at least two voters, in nanoseconds.
     pub gate_max_ns: f64,
-    /// A member widens its gate until the gate admits most votes. Once the member has joined, this widening stops at a width of
+    /// A member widens its gate to try to admit most votes. Once the member has joined, this widening stops at a width of
     /// `gate_reach_ns` nanoseconds.
     ///
     /// Noisy votes can still make the gate wider. The default is roughly how far the halves of a partitioned flock drift apart in
