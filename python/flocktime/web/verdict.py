@@ -26,8 +26,8 @@ class Verdict:
     Attributes:
         tone: ``"wrong"`` if an operator has to act, ``"unknown"`` if the member cannot tell which clocks are right, and
             otherwise ``"good"``.
-        title: The headline in three parts, such as ``("This clock, ", "web-1", ", hears no other.")``. The middle part is a
-            clock's name, or is empty.
+        title: The headline in three parts, such as ``("This clock, ", "web-1", ", hears no other.")``. The middle part contains
+            the names of one or more clocks, or is empty.
         reason: The explanation of the verdict.
         remedy: What the operator should do. It may be empty.
         warnings: Further problems, such as host names that cannot be resolved.

@@ -24,8 +24,8 @@ class Values(dict[Any, None]):
     ``edge`` caches the counts of windows that begin or end with this slice, so the cache is freed together with the slice.
 
     Each count is cached at both ends of its window, because another window can overwrite the count at one end. Suppose that a
-    key has values only in slices 1 to 3. One window contains slices 1 and 2, and the next window contains all three. Both lists
-    of slices begin with slice 1, so the two windows overwrite each other's count there.
+    key has values only in slices 1 to 3. One window contains slices 1 and 2, and the next window contains all three. Both
+    windows cache their count in slice 1, so one count overwrites the other there.
     """
 
     __slots__ = ("edge",)
