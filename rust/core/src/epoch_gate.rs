@@ -48,8 +48,8 @@ const TIME_MASK: u64 = (1 << TIME_BITS) - 1;
 pub(crate) struct StepRecord(AtomicU64);
 
 impl StepRecord {
-    /// Returns how many microseconds remain until the clock may enter epoch `to`, or zero if it need not wait. `now_ns` is the
-    /// current monotonic time.
+    /// Returns how many microseconds remain until the rate limit allows a step to epoch `to`, or zero if there is no wait.
+    /// `now_ns` is the current monotonic time.
     pub(crate) fn wait_us(&self, to: u16, now_ns: u64) -> u64 {
         wait_us(self.0.load(Ordering::Acquire), to, now_ns)
     }

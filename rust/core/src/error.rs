@@ -10,7 +10,7 @@ use crate::time_source::SourceFailed;
 /// A value is not a timestamp.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InvalidTimestamp {
-    /// The format of the invalid value: `fields`, `hex`, `str`, `json` or `uuid`.
+    /// The format that was being decoded or encoded: `fields`, `hex`, `str`, `json` or `uuid`.
     pub form: &'static str,
     pub reason: Cow<'static, str>,
     /// The index of the first wrong character, if there is one.
@@ -63,8 +63,8 @@ pub enum ClockError {
         proposed: u32,
         why: EpochRefusal,
     },
-    /// A remote timestamp carries this clock's node id, but is greater than every timestamp that this clock has issued. Another
-    /// clock may be using the same node id.
+    /// A remote timestamp carries this clock's node id, but is greater than this clock's latest timestamp. Another clock may be
+    /// using the same node id.
     Collision { remote: Timestamp, last: Timestamp },
     /// A clock with a fixed node id was used in a forked child process.
     Forked {
