@@ -41,7 +41,7 @@ LEADING: Final = 1_000
 #: An OTLP line is expected to mention its resource within this many bytes from its start.
 HEAD: Final = 1 << 16
 
-#: The text of a note in the report. The number of affected traces is printed before this text.
+#: The text of a note in the report. A count is printed before this text.
 DIVIDED: Final = "trace(s) extend over too much of the log, and were judged in parts"
 
 #: A minimal valid span. To interpret a few fields on their own, we add them to this span and pass the result to ``SpanReader``.

@@ -48,7 +48,8 @@ class PackedClocks:
             return None, set()
         own, spare = self._packed(position) | self._spare, self._spare
         wanted = self._pack({name: self._clocks[cause][name] for name, cause in causes.items()})
-        # Marks the hosts that sent no direct message. If the clock of cause B includes cause A, the spare bit of A's host is set.
+        # Marks the hosts that sent no direct message. If another cause's clock includes cause A, the spare bit of A's host
+        # is set.
         relayed = 0
         for name, cause in causes.items():
             known = self._packed(cause)
