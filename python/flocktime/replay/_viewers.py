@@ -55,7 +55,10 @@ def _converted(value: Any, names: dict[str, str]) -> Any:
 
 
 def _respell_span(span: Fields) -> None:
-    """Rewrite a span or link in place, so that its ids are hexadecimal, its kind is text and its status code is a number."""
+    """Rewrite a span or link in place, so that its ids are hexadecimal, its kind is text and its status code is a number.
+
+    An unknown kind or status code is left unchanged.
+    """
     for name, digits in _DIGITS_OF_IDS.items():
         if span.get(name):
             span[name] = read_id(span, (name,), digits).rjust(digits, "0")

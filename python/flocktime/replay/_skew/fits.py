@@ -214,7 +214,7 @@ def _gains(incoming: Sequence[Call], outgoing: Sequence[Call]) -> list[tuple[flo
     """Estimate a clock's drift rate over several intervals, and return a list of (start, end, rate).
 
     Only calls whose round trip is at most the median are used. Each estimate compares the offsets at two of these calls. If there
-    are ``n`` such calls, each is compared with the call about ``n / 8`` places later. An estimate is omitted if the offset hardly
+    are ``n`` such calls, the two compared calls are about ``n / 8`` places apart. An estimate is omitted if the offset hardly
     changes, or changes too fast to be drift.
     """
     both = ((sign, call) for sign, calls in ((1, incoming), (-1, outgoing)) for call in calls)

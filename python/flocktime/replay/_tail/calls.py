@@ -82,7 +82,7 @@ def _outermost(
 ) -> list[tuple[Span, _Place]]:
     """Return the calls that are not nested in another call of the same request, each with its request.
 
-    Also update ``called``, which maps each call to the server span that handled it. If an outer call has no server span, it
+    Also update ``called``, which maps calls to the server spans that handled them. If an outer call has no server span, it
     inherits the server span of a nested call, such as a retry attempt.
     """
     outer = {(*span.key, span.service) for span in clients}
@@ -97,7 +97,7 @@ def _outermost(
 
 
 def _called(spans: Sequence[Span], clients: set[SpanKey]) -> dict[SpanKey, _Place]:
-    """Map each call to the server span that handled it. A server span either shares the client span's id, or is its child."""
+    """Map calls to the server spans that handled them. A server span either shares the client span's id, or is its child."""
     called: dict[SpanKey, _Place] = {}
     for span in spans:
         if span.kind == "SERVER":
