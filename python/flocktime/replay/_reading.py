@@ -1,4 +1,4 @@
-"""Choose between the two trace readers. No other module makes this choice.
+"""Choose between the two trace readers.
 
 The fast path is the compiled reader, which accepts only OTLP JSON lines, in files of any size. The fallback is the Python reader,
 which accepts every format, enforces ``Limits``, and reports what is wrong with a file.
