@@ -28,7 +28,7 @@ macro_rules! error {
 }
 pub(crate) use error;
 
-/// Returns a short `repr` of `value` for an error message. It calls the Python function `short_repr`, which never raises.
+/// Returns a short `repr` of `value` for an error message. It calls the Python function `short_repr`.
 pub(crate) fn shown(value: &Bound<'_, PyAny>) -> PyResult<String> {
     imported!(value.py(), "flocktime._common.errors", "short_repr")?.call1((value,))?.extract()
 }

@@ -125,7 +125,7 @@ impl PyFlockMember {
             let base = base.map_or(Source::Os(OsSource), Source::Skewed);
             let steering = Arc::clone(member.steering());
             // Warn in a forked child that its clock has left the flock. If `steer` is false, no warning is needed, because the
-            // clock follows the OS clock anyway.
+            // clock follows `base` (normally the OS clock) anyway.
             Source::steered(base, if steer { Arc::new(WarnsAfterFork::new(steering)) } else { steering })
         });
         Ok(Self { member, token, source })

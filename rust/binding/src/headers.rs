@@ -132,7 +132,8 @@ impl<'py> Found<'py> {
     }
 }
 
-/// Borrows the content of a `bytes` or `str` object. Returns `None` for any other type, including their subclasses.
+/// Borrows the content of a `bytes` or `str` object. Returns `None` for any other type, including their subclasses, and for a
+/// `str` that cannot be encoded as UTF-8.
 #[inline]
 fn content<'a>(text: &'a Bound<'_, PyAny>) -> Option<&'a [u8]> {
     if text.is_exact_instance_of::<PyBytes>() {

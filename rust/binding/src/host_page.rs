@@ -73,8 +73,9 @@ pub(crate) fn open(
 
 /// Logs the page's pending notice, if any.
 ///
-/// A notice reports that the page's clocks now follow a different time, for example the flock's time instead of the OS clock. It
-/// can also report that the OS clock was stepped, and that the page's time has stepped with it.
+/// A notice reports a change in which time the page's clocks follow, or in the reason for following it. For example, the clocks
+/// now follow the flock's time instead of the OS clock. A notice can also report that the OS clock was stepped, and that the
+/// page's time has stepped with it.
 ///
 /// Use this function only while handling a call from Python. The background threads of the page and of a flock member must not
 /// wait for the GIL.
