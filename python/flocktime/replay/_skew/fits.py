@@ -257,7 +257,10 @@ def _over_time(calls: Sequence[Call], gains: Sequence[tuple[float, float, float]
 
 
 def _agree(ranges: Sequence[_Range]) -> bool:
-    """Return whether a result of ``_ranges`` includes a range from a tight cluster of responses."""
+    """Return whether the response latencies are similar enough to estimate the clock's offset.
+
+    ``ranges`` is a result of ``_ranges``, whose second range comes from the responses.
+    """
     return len(ranges) == 2 and ranges[1].low - ranges[1].least < MAX_SCATTER_NS
 
 

@@ -19,9 +19,9 @@ from flocktime.replay._skew.evidence import Sampled
 
 #: The minimum number of calls needed to measure a correlation.
 MIN_JOBS: Final = 6
-#: One sign of delayed jobs is that less than this fraction of the calls have a response. ``Evidence`` drops a response when the
-#: server span lasts longer than the client span. If that happens to most calls, the client probably does not wait, and the other
-#: calls kept their responses only by chance. See ``are_jobs`` for the other conditions.
+#: ``Evidence`` drops a call's response if the server span lasts longer than the client span. If less than this fraction of the
+#: calls keep their response, the client probably does not wait, which is a sign of delayed jobs. The remaining responses were
+#: then kept only by chance. See ``are_jobs`` for the other conditions.
 MIN_ANSWERED_SHARE: Final = 1 / 3
 #: Another sign of delayed jobs is that the request and response latencies change in opposite directions from call to call. The
 #: rank correlation of the changes must be below ``MAX_CORRELATION``, and more than ``STANDARD_ERRORS`` standard errors from zero.

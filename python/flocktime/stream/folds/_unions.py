@@ -33,7 +33,7 @@ class Values(dict[Any, None]):
 
 
 class _Count:
-    """The cached size of a window's union, and the lengths that its slices had when the size was computed."""
+    """Caches the number of distinct values in a window, and how many values each slice had when that number was computed."""
 
     def __init__(self, window: tuple[object, object, int]) -> None:
         self.window = window
