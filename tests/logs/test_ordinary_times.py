@@ -120,6 +120,13 @@ def test_a_missing_zone_is_reported_and_can_be_given(merge) -> None:
     assert merge("--no-prefix", "--timezone", "east=UTC+02:00", **logs)[1] == text_of(lines)
 
 
+@pytest.mark.parametrize("time", ["20260301T120000", "20260301T120000.250", "20260301T030000Z", "20260301T050000+0200"])
+def test_a_compact_time_uses_the_given_zone_unless_it_has_its_own(time, merge) -> None:
+    """Each of these times is noon in a zone that is nine hours ahead of UTC."""
+    lines = [json.dumps({"time": each}) for each in ("2026-03-01T11:59:59", time, "2026-03-01T12:00:01")]
+    assert merge("--no-prefix", "--timezone", "UTC+09:00", a=lines[::2], b=lines[1:2])[1] == text_of(lines)
+
+
 def test_whole_seconds_keep_the_order_of_a_journal(merge) -> None:
     """Otherwise nginx's lines would all move to the start of their second."""
     lines = []
