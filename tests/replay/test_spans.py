@@ -66,6 +66,11 @@ def test_the_start_and_the_end_of_a_span() -> None:
     assert len(parse(row("x", "1", "a", 5, 0)).events) == 1
 
 
+def test_a_tag_named_key_does_not_hide_other_tags() -> None:
+    """A cache client may record its key. Its timeout still means that there was no response."""
+    assert edges(parse(CLIENT | {"tags": {"key": "user:1", "error": "timeout"}}, SERVER)) == {REQUEST}
+
+
 def test_a_client_without_an_answer_has_no_response() -> None:
     """A client that failed may have ended before its server. An error that is an HTTP status is an answer."""
     assert edges(parse(CLIENT | {"tags": {"error": "timeout"}}, SERVER)) == {REQUEST}
