@@ -12,6 +12,7 @@ import pytest
 
 from flocktime import Timestamp
 from flocktime._logs import files, keys
+from flocktime._logs.times import Times
 from tests.logs.samples import LAYOUTS, TRACEBACK, at_s, ordinary, text_of
 
 
@@ -120,11 +121,17 @@ def test_a_missing_zone_is_reported_and_can_be_given(merge) -> None:
     assert merge("--no-prefix", "--timezone", "east=UTC+02:00", **logs)[1] == text_of(lines)
 
 
-@pytest.mark.parametrize("time", ["20260301T120000", "20260301T120000.250", "20260301T030000Z", "20260301T050000+0200"])
+@pytest.mark.parametrize("time", ["20260301T120000", "20260301T120000.250", "20260301T030000Z", "20260301T040000CET"])
 def test_a_compact_time_uses_the_given_zone_unless_it_has_its_own(time, merge) -> None:
     """Each of these times is noon in a zone that is nine hours ahead of UTC."""
     lines = [json.dumps({"time": each}) for each in ("2026-03-01T11:59:59", time, "2026-03-01T12:00:01")]
     assert merge("--no-prefix", "--timezone", "UTC+09:00", a=lines[::2], b=lines[1:2])[1] == text_of(lines)
+
+
+@pytest.mark.parametrize("text", ["backup-20260228T120000Z", "00010101T000000Z", "00010101T000000"])
+def test_no_date_is_guessed_for_a_compact_time(text) -> None:
+    """A file name or a placeholder is not a time."""
+    assert Times(None, at_s(0).physical_us).of_field(text) is None
 
 
 def test_whole_seconds_keep_the_order_of_a_journal(merge) -> None:
