@@ -324,7 +324,8 @@ class Progress:
         more = f", and {len(missing) - 1} more" if len(missing) > 1 else ""
         message = f"not applied after {waited:.3f} s: {short_repr(log)} is at {reached}, and {needed} is needed{more}"
         failed = next((log_of(name) for name in missing if log_of(name) in self._errors), None)
-        cause = None if failed is None else self._errors[failed]
+        # Use ``get``, because a thread whose read has just succeeded removes the error without the lock.
+        cause = None if failed is None else self._errors.get(failed)
         if cause is not None:
             message += f". The last read of {short_repr(failed)} has failed: {type(cause).__name__}: {cause}"
         error = NotApplied(message, missing=missing, waited=waited)

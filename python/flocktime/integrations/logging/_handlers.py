@@ -224,6 +224,9 @@ class EventBufferHandler(_Handler):
     Like a ``FileHandler``, this handler resumes writing if it receives a record after ``close``. That matters because
     ``dictConfig``, ``fileConfig`` and ``uvicorn.run`` close all handlers, even handlers that stay attached.
 
+    If you close the buffer, each later logging call passes its record to ``handlers`` directly. The records of different threads
+    can then be out of order.
+
     While the interpreter exits, each record is written immediately. If your process ends by a signal, as uvicorn does after every
     shutdown, call ``flush`` first.
 
@@ -265,7 +268,9 @@ class EventBufferHandler(_Handler):
             if not isinstance(self._turn, type(threading.RLock())):  # gevent has replaced the class meanwhile
                 self._turn = threading.RLock()
             waker: Waker = queue.SimpleQueue()
-            self._waker = waker
+            replaced, self._waker = self._waker, waker
+            if replaced is not None:  # Another caller has just started a thread too. Wake that thread, so that it ends.
+                replaced.put(None)
             # Another thread may still be logging when the main one has ended. So this one must not keep the program running.
             thread = threading.Thread(target=self._write, args=(waker,), name="flocktime-logging", daemon=True)
             try:
@@ -287,9 +292,10 @@ class EventBufferHandler(_Handler):
         """Write records until ``_end_thread`` is called or the buffer is closed, and no record is left."""
 
         def attempt() -> bool | None:
+            closed = self.buffer.closed  # Read this first, as in ``EventBuffer._has``.
             if len(self.buffer):
                 return True
-            return False if self._waker is not waker or self.buffer.closed else None
+            return False if self._waker is not waker or closed else None
 
         try:
             with _Writer(self.buffer, self._handlers, alone=True) as writer:
