@@ -43,9 +43,9 @@ struct Event<'a> {
 }
 
 impl<'a> Event<'a> {
-    fn new(ledger: &'a Ledger, producer: u32, number: u32) -> Self {
+    fn new(ledger: &'a Ledger, producer: u32, number: u32) -> Box<Self> {
         ledger.note(producer, number, EXISTS);
-        Self { ledger, producer, number }
+        Box::new(Self { ledger, producer, number })
     }
 }
 
@@ -55,7 +55,7 @@ impl Drop for Event<'_> {
     }
 }
 
-type Buffer<'a> = EventBuffer<Event<'a>, OsSource>;
+type Buffer<'a> = EventBuffer<Box<Event<'a>>, OsSource>;
 
 /// Closes the buffer if this thread panics, so that no other thread waits for it.
 struct CloseOnPanic<'a, 'b>(&'a Buffer<'b>);
@@ -125,7 +125,7 @@ fn consume(buffer: &Buffer<'_>, ledger: &Ledger, seen: &SeqLatch<2>) -> Batches 
             match buffer.try_pop() {
                 Ok(event) => batch.push(event),
                 Err(Empty::Closed) => return batches,
-                Err(Empty::Nothing | Empty::Unwritten { .. }) => {
+                Err(Empty::Nothing) => {
                     thread::yield_now();
                     continue;
                 }
@@ -194,7 +194,7 @@ fn hammer(overflow: Overflow, consumers: usize, each: u32) -> BufferStats {
     assert_eq!(watermark(&buffer), Timestamp::MAX);
     let stats = buffer.stats();
     drop(buffer);
-    assert_eq!((stats.inside, stats.unwritten, stats.closed), (0, None, true));
+    assert_eq!((stats.inside, stats.closed), (0, true));
     assert_eq!(stats.pushed, u64::from(PRODUCERS * each));
     assert!(stats.high_water <= CAPACITY as u64);
     let ends = [DRAINED, 0, REJECTED].map(|end| ledger.count(end));

@@ -3,14 +3,13 @@
 use std::sync::Arc;
 
 use flocktime_core::{
-    BufferConfig, Clock, Config, Empty, EventBuffer, MAX_CAPACITY, ManualSource, OutOfMemory, Overflow, Refused,
-    Timestamp,
+    BufferConfig, Clock, Config, Empty, EventBuffer, ManualSource, OutOfMemory, Overflow, Refused, Timestamp,
 };
 
 const START_US: i64 = 1_000_000;
 const NODE: u64 = 0x2a;
 
-type Buffer<T> = EventBuffer<T, ManualSource>;
+type Buffer<T> = EventBuffer<Box<T>, ManualSource>;
 
 fn source() -> ManualSource {
     ManualSource::new(START_US).expect("in range")
@@ -37,16 +36,18 @@ fn at(physical_us: u64) -> Timestamp {
 }
 
 fn push<T: Copy>(buffer: &Buffer<T>, event: T) -> Result<Timestamp, Refused> {
-    buffer.try_push_with(|_| event)
+    buffer.try_push_with(|_| Box::new(event))
 }
 
 /// An error says how many events were accepted before.
 fn push_many<T: Copy>(buffer: &Buffer<T>, events: &[T]) -> Result<(), (usize, Refused)> {
-    buffer.try_push_many_with(events.len(), |from, run| events[from..from + run.len()].to_vec())
+    buffer.try_push_many_with(events.len(), |from, run| {
+        events[from..from + run.len()].iter().copied().map(Box::new).collect()
+    })
 }
 
-fn events<T>(drained: Vec<(Timestamp, T)>) -> Vec<T> {
-    drained.into_iter().map(|(_, event)| event).collect()
+fn events<T>(drained: Vec<(Timestamp, Box<T>)>) -> Vec<T> {
+    drained.into_iter().map(|(_, event)| *event).collect()
 }
 
 /// The counters pushed, drained, dropped, rejected and inside, after a check that they add up.
@@ -62,7 +63,7 @@ fn capacity_is_as_given() {
     for capacity in [1, 2, 3, 5, 1000] {
         let buffer = with(capacity, Overflow::Reject);
         (0..capacity).for_each(|event| assert!(push(&buffer, event).is_ok()));
-        assert_eq!(push(&buffer, capacity), Err(Refused::Full { capacity, unwritten: false }));
+        assert_eq!(push(&buffer, capacity), Err(Refused::Full { capacity }));
         assert_eq!((buffer.len(), buffer.capacity()), (capacity, capacity));
         assert_eq!(events(buffer.drain(usize::MAX)), (0..capacity).collect::<Vec<_>>());
         assert_eq!(buffer.stats().high_water, capacity as u64);
@@ -90,7 +91,7 @@ fn batches_concatenate_to_one_strict_order() {
 /// again, the refused event is not counted.
 #[test]
 fn each_overflow_policy_does_what_it_says() {
-    let full = Refused::Full { capacity: 2, unwritten: false };
+    let full = Refused::Full { capacity: 2 };
 
     let rejecting = with(2, Overflow::Reject);
     assert_eq!(push_many(&rejecting, &[1, 2, 3, 4]), Err((2, full.clone())));
@@ -120,9 +121,9 @@ fn the_watermark_is_exact() {
     let timestamps: Vec<_> = (0..3).map(|event| push(&buffer, event).expect("the oldest makes room")).collect();
     assert!(start < timestamps[0]);
     assert_eq!(shown(), timestamps[0], "dropped");
-    assert_eq!(buffer.try_pop(), Ok((timestamps[1], 1)));
+    assert_eq!(buffer.try_pop(), Ok((timestamps[1], 1.into())));
     assert_eq!((shown(), shown()), (timestamps[1], timestamps[1]));
-    assert_eq!(buffer.drain(9), [(timestamps[2], 2)]);
+    assert_eq!(buffer.drain(9), [(timestamps[2], 2.into())]);
     let idle = shown();
     assert!(idle > timestamps[2]);
     assert!(shown() > idle && push(&buffer, 3).expect("room") > shown());
@@ -156,7 +157,7 @@ fn a_reset_clock_does_not_break_the_order() {
 fn given_timestamps_are_ordered_within_a_batch() {
     let buffer = with(8, Overflow::Reject);
     for event in [3, 1, 2] {
-        buffer.try_push_at(at(event), event).expect("room");
+        buffer.try_push_at(at(event), Box::new(event)).expect("room");
     }
     assert_eq!(buffer.watermark(), Ok(None));
     let own = push(&buffer, 9).expect("room");
@@ -173,7 +174,7 @@ fn given_timestamps_do_not_mix_with_issued_ones() {
     push(&issued, 1).expect("room");
     assert!(shown.watermark().expect("the clock works").is_some());
     for buffer in [issued, shown] {
-        assert_eq!(buffer.try_push_at(Timestamp::MAX, 2), Err(Refused::MixedTimestamps));
+        assert_eq!(buffer.try_push_at(Timestamp::MAX, 2.into()), Err(Refused::MixedTimestamps));
         assert_eq!(counters(&buffer)[3], 1);
     }
 }
@@ -189,11 +190,11 @@ fn the_watermark_trails_by_the_delay() {
     assert_eq!(shown(), Some(now - 1001));
     let watermark = buffer.watermark().expect("the clock works").expect("an empty buffer");
     let late = Timestamp::from_u128(watermark.to_u128() >> 48 << 48);
-    assert_eq!(buffer.try_push_at(late, 1), Err(Refused::Late { timestamp: late, watermark }));
-    buffer.try_push_at(at(now - 1000), 2).expect("in time");
+    assert_eq!(buffer.try_push_at(late, Box::new(1)), Err(Refused::Late { timestamp: late, watermark }));
+    buffer.try_push_at(at(now - 1000), 2.into()).expect("in time");
     source.advance(500).expect("in range");
     assert_eq!(shown(), Some(now - 1001), "an event that was pushed earlier is inside");
-    assert!(matches!(buffer.try_push_at(at(now - 600), 3), Err(Refused::Late { .. })));
+    assert!(matches!(buffer.try_push_at(at(now - 600), 3.into()), Err(Refused::Late { .. })));
     assert_eq!(events(buffer.drain(9)), [2]);
     source.advance(500).expect("in range");
     assert_eq!(shown(), Some(now - 1));
@@ -211,7 +212,7 @@ fn a_closed_buffer_can_be_emptied() {
     assert_eq!(push(&buffer, 2), Err(Refused::Closed));
     assert_eq!(push_many(&buffer, &[3, 4]), Err((0, Refused::Closed)));
     assert!(buffer.watermark().expect("the clock is not read") < Some(last));
-    assert_eq!(buffer.try_pop(), Ok((last, 1)));
+    assert_eq!(buffer.try_pop(), Ok((last, 1.into())));
     assert_eq!((buffer.try_pop(), buffer.drain(9)), (Err(Empty::Closed), vec![]));
     assert_eq!(buffer.watermark(), Ok(Some(Timestamp::MAX)));
     assert_eq!(counters(&buffer), [4, 1, 0, 3, 0]);
@@ -224,11 +225,11 @@ fn a_visit_leaves_everything_inside() {
     push_many(&buffer, &["a", "b", "c"]).expect("room");
     buffer.try_pop().expect("three are inside");
     let mut seen = Vec::new();
-    buffer.visit(|timestamp, event| seen.push((timestamp, *event)));
+    buffer.visit(|timestamp, event| seen.push((timestamp, event.clone())));
     let unwound = std::panic::AssertUnwindSafe(|| buffer.visit(|_, _| std::panic::resume_unwind(Box::new(()))));
     assert!(std::panic::catch_unwind(unwound).is_err());
     assert_eq!(buffer.drain(9), seen);
-    assert_eq!(seen.into_iter().map(|(_, event)| event).collect::<Vec<_>>(), ["b", "c"]);
+    assert_eq!(events(seen), ["b", "c"]);
 }
 
 /// Each event is dropped exactly once: with the buffer if it was never taken out, and at once if it made room.
@@ -236,7 +237,7 @@ fn a_visit_leaves_everything_inside() {
 fn each_event_is_dropped_once() {
     let token = Arc::new(());
     let buffer = with(3, Overflow::DropOldest);
-    buffer.try_push_many_with(5, |_, run| vec![Arc::clone(&token); run.len()]).expect("the oldest make room");
+    buffer.try_push_many_with(5, |_, run| vec![Box::new(Arc::clone(&token)); run.len()]).expect("the oldest make room");
     assert_eq!(Arc::strong_count(&token), 1 + 3);
     drop(buffer.try_pop());
     assert_eq!(Arc::strong_count(&token), 1 + 2);
@@ -260,7 +261,7 @@ fn a_clock_that_fails_drops_nothing() {
     assert_eq!((counters(&buffer), events(buffer.drain(9))), ([7, 0, 1, 3, 3], vec![1, 2, 6]));
 }
 
-/// Without memory for the result, events stay inside. A buffer that does not fit into memory is an error.
+/// Without memory for the result, events stay inside.
 #[test]
 fn without_memory_events_stay_inside() {
     let buffer = with(8, Overflow::Reject);
@@ -273,7 +274,4 @@ fn without_memory_events_stay_inside() {
         Ok(())
     });
     assert_eq!((drained.map(events), counts), (Ok(vec![0, 1, 2, 3, 4]), vec![5]));
-    let clock = Arc::new(Clock::new(source(), Config::new(|| NODE)));
-    let huge = EventBuffer::<[u64; 1 << 40], _>::new(clock, BufferConfig::new(MAX_CAPACITY));
-    assert_eq!(huge.err(), Some(OutOfMemory { events: MAX_CAPACITY }));
 }

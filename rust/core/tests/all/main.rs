@@ -2,7 +2,6 @@
 
 mod buffer_histories;
 mod buffer_model;
-mod buffer_protocol;
 mod clock;
 mod counted_source;
 mod discipline;
@@ -12,4 +11,5 @@ mod rules;
 mod seq_latch;
 mod shared_state;
 mod skewed_source;
+mod stale_producers;
 mod vectors;

@@ -88,7 +88,7 @@ fn drop_oldest_and_pop() {
     });
 }
 
-/// Two producers that both make room. A push is refused if the oldest event is still being written.
+/// Two producers that both make room. Neither is refused.
 #[test]
 fn drop_oldest_and_drop_oldest() {
     explore("drop_oldest | drop_oldest", 3, EITHER_FIRST, |order| {
@@ -97,8 +97,7 @@ fn drop_oldest_and_drop_oldest() {
         let producers = [1, 2].map(|id| threads.add(move |fixture| fixture.push(id)));
         threads.run(order);
         let pushed = producers.map(|thread| thread.result());
-        let full = Err(Refused::Full { capacity: 1, unwritten: true });
-        assert!(pushed.iter().all(|push| push.is_ok() || *push == full), "{pushed:?}");
+        assert!(pushed.iter().all(Result::is_ok), "{pushed:?}");
         let last = pushed.iter().flatten().max().expect("one of them is accepted");
         assert_eq!(fixture.rest().first().map(|(timestamp, _)| timestamp), Some(last));
         fixture.finish();

@@ -10,7 +10,7 @@ use loom::cell::UnsafeCell;
 
 use crate::explore::pause;
 
-/// The first reading of the clock, in microseconds. It is small because the models have 40 bits for a time.
+/// The first reading of the clock, in microseconds.
 pub(crate) const START_US: i64 = 1000;
 
 /// How many events of each number were created and not dropped. A push that has to take a second timestamp creates a second event.
@@ -75,7 +75,7 @@ impl TimeSource for Source {
 pub(crate) struct Fixture {
     // An `Arc` of `std`, so that the model checker has fewer steps to interleave. The threads are joined before the buffer is
     // dropped.
-    pub(crate) buffer: Arc<EventBuffer<Event, Source>>,
+    pub(crate) buffer: Arc<EventBuffer<Box<Event>, Source>>,
     pub(crate) source: Source,
     /// The buffer issues the timestamps, so its watermark is exact.
     pub(crate) is_exact: bool,
@@ -105,7 +105,7 @@ impl Fixture {
 
     /// The same with an empty buffer whose tickets start over after `count` events.
     pub(crate) fn before_lap(self, count: u64) -> Self {
-        const TICKETS: u64 = 1 << 24;
+        const TICKETS: u64 = 1 << 48;
         let config = BufferConfig::new(self.buffer.capacity());
         let buffer = EventBuffer::starting_at(Arc::clone(self.buffer.clock()), config, TICKETS - count);
         Self { buffer: Arc::new(buffer.unwrap()), ..self }
@@ -119,9 +119,9 @@ impl Fixture {
         self
     }
 
-    pub(crate) fn event(&self, id: usize) -> Event {
+    pub(crate) fn event(&self, id: usize) -> Box<Event> {
         self.alive.0[id].fetch_add(1, Ordering::Relaxed);
-        Event { id, alive: self.alive.clone(), access: UnsafeCell::new(()) }
+        Box::new(Event { id, alive: self.alive.clone(), access: UnsafeCell::new(()) })
     }
 
     pub(crate) fn push(&self, id: usize) -> Result<Timestamp, Refused> {
@@ -180,7 +180,7 @@ impl Fixture {
         let stats = self.buffer.stats();
         let sum = stats.drained + stats.dropped + stats.rejected + stats.inside;
         assert_eq!(stats.pushed, sum, "the counters do not add up: {stats:?}");
-        assert!(stats.high_water <= stats.capacity && stats.unwritten.is_none(), "{stats:?}");
+        assert!(stats.high_water <= stats.capacity, "{stats:?}");
         let alive = self.alive.clone();
         assert_eq!(alive.counts().iter().sum::<i64>(), stats.inside as i64, "{alive:?} {stats:?}");
         assert_eq!(Arc::strong_count(&self.buffer), 1, "a thread was not joined");

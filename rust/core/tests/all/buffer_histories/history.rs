@@ -71,20 +71,8 @@ pub(crate) fn record(queue: &impl Queue, random: &mut Random) -> Vec<Call> {
         };
         plan.into_iter().map(call).collect::<Vec<_>>()
     };
-    let mut history: Vec<Call> = thread::scope(|scope| {
+    thread::scope(|scope| {
         let handles: Vec<_> = plans.into_iter().enumerate().map(|part| scope.spawn(|| play(part))).collect();
         handles.into_iter().flat_map(|handle| handle.join().unwrap()).collect()
-    });
-    mark_inconclusive(&mut history);
-    history
-}
-
-/// An empty batch is always valid beside a push, which may have claimed its slot without having written the event.
-fn mark_inconclusive(history: &mut [Call]) {
-    let pushes: Vec<_> = history.iter().filter(|call| matches!(call.answer, Answer::Pushed(_))).cloned().collect();
-    for call in history {
-        if call.answer == Answer::Drained(Vec::new()) && pushes.iter().any(|push| push.overlaps(call)) {
-            call.answer = Answer::DrainedBesidePush;
-        }
-    }
+    })
 }

@@ -112,9 +112,6 @@ fn the_checker_is_correct() {
     assert!(!judge(&two, (Op::Watermark, Answer::Watermark(5)), 20, 21), "an event inside has this timestamp");
     assert!(judge(&two, (Op::Watermark, Answer::Watermark(4)), 1, 20));
     assert!(!judge(&two, (Op::Watermark, Answer::Watermark(5)), 1, 2), "a later event has this timestamp");
-    assert!(judge(&two, (Op::Pop, Answer::NotReady { ticket: 0 }), 10, 12), "claimed, not written");
-    assert!(!judge(&two, (Op::Pop, Answer::NotReady { ticket: 0 }), 20, 21), "written long ago");
-    assert!(!judge(&two, (Op::Pop, Answer::NotReady { ticket: 1 }), 1, 2), "not claimed yet");
     assert!(!judge(&two, (Op::Close, Answer::Done), 1, 2), "pushed after close");
     assert!(judge(&two, (Op::Close, Answer::Done), 20, 21));
 }

@@ -31,23 +31,22 @@ impl TimeSource for StandingTime {
     }
 }
 
-impl Queue for EventBuffer<u32, StandingTime> {
+impl Queue for EventBuffer<u64, StandingTime> {
     fn call(&self, op: &Op) -> Answer {
         match *op {
-            Op::Push(value) => match self.try_push_with(|_| value) {
+            Op::Push(value) => match self.try_push_with(|_| value.into()) {
                 Ok(timestamp) => Answer::Pushed(timestamp.to_u128()),
                 Err(Refused::Full { .. }) => Answer::Full,
                 Err(Refused::Closed) => Answer::Closed,
                 Err(why) => Answer::Refused(why),
             },
             Op::Pop => match self.try_pop() {
-                Ok((timestamp, value)) => Answer::Popped(timestamp.to_u128(), value),
+                Ok((timestamp, value)) => Answer::Popped(timestamp.to_u128(), value as u32),
                 Err(Empty::Nothing) => Answer::Empty,
-                Err(Empty::Unwritten { ticket }) => Answer::NotReady { ticket },
                 Err(Empty::Closed) => Answer::Closed,
             },
             Op::Drain(most) => Answer::Drained(
-                self.drain(most).into_iter().map(|(timestamp, value)| (timestamp.to_u128(), value)).collect(),
+                self.drain(most).into_iter().map(|(timestamp, value)| (timestamp.to_u128(), value as u32)).collect(),
             ),
             Op::Watermark => match self.watermark().unwrap().expect("the buffer issues the timestamps") {
                 Timestamp::MAX => Answer::FinalWatermark,

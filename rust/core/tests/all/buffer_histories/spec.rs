@@ -28,13 +28,7 @@ pub(crate) enum Answer {
     Closed,
     Popped(u128, u32),
     Empty,
-    /// The producer of the oldest event has not written it yet. This is valid only during that push.
-    NotReady {
-        ticket: u64,
-    },
     Drained(Vec<(u128, u32)>),
-    /// An empty batch beside a push, which may have claimed a slot and not written the event.
-    DrainedBesidePush,
     Watermark(u128),
     /// The watermark of a closed, empty queue.
     FinalWatermark,
@@ -93,12 +87,10 @@ impl SequentialSpec for Spec {
             (Op::Pop, Answer::Closed) | (Op::Watermark, Answer::FinalWatermark) => {
                 self.is_closed && self.events.is_empty()
             }
-            (Op::Pop, Answer::NotReady { .. }) => !self.events.is_empty(),
             // A batch may miss events that were pushed during the call, but it is empty only if the queue is.
             (Op::Drain(most), Answer::Drained(batch)) => {
                 batch.len() <= *most && if batch.is_empty() { self.events.is_empty() } else { self.take(batch) }
             }
-            (Op::Drain(_), Answer::DrainedBesidePush) => true,
             (Op::Watermark, &Answer::Watermark(timestamp)) => {
                 let is_valid = timestamp >= self.passed && self.events.iter().all(|&(inside, _)| inside > timestamp);
                 self.passed = timestamp;
@@ -117,9 +109,6 @@ impl SequentialSpec for Spec {
 /// Whether some order of these calls agrees with the sequential queue. A call that ended before another one began must come
 /// first.
 pub(crate) fn is_linearizable(history: &[Call], capacity: usize) -> bool {
-    if !history.iter().all(|call| is_possible(call, history)) {
-        return false;
-    }
     let spec = Spec { capacity, events: VecDeque::new(), last: 0, passed: 0, is_closed: false };
     let mut tester = LinearizabilityTester::new(spec);
     let mut moments: Vec<_> =
@@ -134,13 +123,4 @@ pub(crate) fn is_linearizable(history: &[Call], capacity: usize) -> bool {
         noted.expect("one call at a time");
     }
     tester.is_consistent()
-}
-
-/// `NotReady` is valid only during the push of the event with that ticket.
-fn is_possible(call: &Call, history: &[Call]) -> bool {
-    let Answer::NotReady { ticket } = call.answer else { return true };
-    let stamp_of = |call: &Call| if let Answer::Pushed(timestamp) = call.answer { Some(timestamp) } else { None };
-    let mut pushes: Vec<_> = history.iter().filter(|call| stamp_of(call).is_some()).collect();
-    pushes.sort_unstable_by_key(|push| stamp_of(push));
-    pushes.get(ticket as usize).is_some_and(|push| push.overlaps(call))
 }

@@ -14,11 +14,7 @@ pub(crate) enum Call {
     Push,
     /// With a timestamp this many microseconds after the clock's, or before it.
     PushAt(i64),
-    /// The closure does not create the last `missing` events.
-    PushMany {
-        count: usize,
-        missing: usize,
-    },
+    PushMany(usize),
     Pop,
     Drain(usize),
     Watermark,
@@ -43,7 +39,7 @@ impl Model {
                 assert_eq!(done, expected.map(|()| made_for.expect("the event was created")));
             }
             Call::PushAt(offset) => self.push_at(offset),
-            Call::PushMany { count, missing } => self.push_many(self.share(count), missing),
+            Call::PushMany(count) => self.push_many(self.share(count)),
             Call::Pop => {
                 let expected = self.take(1);
                 match self.buffer.try_pop() {
@@ -96,15 +92,13 @@ impl Model {
         self.rejected += 1;
     }
 
-    fn push_many(&mut self, count: usize, missing: usize) {
+    fn push_many(&mut self, count: usize) {
         let mut made = Vec::new();
         let (first, token) = (self.next + 1, Arc::clone(&self.token));
         let done = self.buffer.try_push_many_with(count, |from, run: Run| {
             assert_eq!(from, made.len());
             made.extend((first + from as u64..).zip(run).map(|(number, timestamp)| Some((timestamp, number))));
-            let end = made.len().saturating_sub(missing).max(from);
-            made[end..].fill(None);
-            made[from..end].iter().flatten().map(|&(_, number)| (number, Arc::clone(&token))).collect()
+            made[from..].iter().flatten().map(|&(_, number)| Box::new((number, Arc::clone(&token)))).collect()
         });
         drop(token);
         self.next += made.len() as u64;

@@ -8,7 +8,7 @@ use flocktime_core::{BufferConfig, Clock, Config, EventBuffer, ManualSource, Ove
 use super::calls::START_US;
 
 /// The number of an event, and a clone of a token that shows whether the event was dropped.
-pub(crate) type Event = (u64, Arc<()>);
+pub(crate) type Event = Box<(u64, Arc<()>)>;
 
 pub(crate) struct Model {
     pub(crate) buffer: EventBuffer<Event, ManualSource>,
@@ -57,7 +57,7 @@ impl Model {
 
     pub(crate) fn event(&mut self) -> Event {
         self.next += 1;
-        (self.next, Arc::clone(&self.token))
+        Box::new((self.next, Arc::clone(&self.token)))
     }
 
     pub(crate) fn share(&self, sixteenths: usize) -> usize {
@@ -70,7 +70,7 @@ impl Model {
 
     /// The expected result of a push, after its effect on the model.
     pub(crate) fn expect_push(&mut self, number: Option<u64>, timestamp: Option<Timestamp>) -> Result<(), Refused> {
-        let full = Refused::Full { capacity: self.config.capacity, unwritten: false };
+        let full = Refused::Full { capacity: self.config.capacity };
         let refused = match (self.closed, self.room(), self.config.overflow) {
             (true, ..) => Some(Refused::Closed),
             (false, 0, Overflow::Reject | Overflow::Block) => Some(full),
@@ -102,7 +102,8 @@ impl Model {
     /// Checks that exactly the expected events were taken out, that they are greater than the watermark, and their order.
     pub(crate) fn expect_out(&mut self, out: &[(Timestamp, Event)], expected: &[(Option<Timestamp>, u64)]) {
         assert_eq!(out.iter().map(|(_, event)| event.0).collect::<Vec<_>>(), numbers(expected));
-        for (timestamp, (number, _)) in out {
+        for (timestamp, event) in out {
+            let number = event.0;
             assert!(
                 self.watermark.is_none_or(|watermark| *timestamp > watermark),
                 "{number} at {timestamp} is not greater"
@@ -177,7 +178,7 @@ impl Model {
         assert_eq!(stats.pushed, stats.drained + stats.dropped + stats.rejected + stats.inside);
         assert_eq!((stats.inside, self.buffer.len()), (self.inside.len() as u64, self.inside.len()));
         assert_eq!((stats.high_water, stats.capacity), (self.high_water as u64, self.config.capacity as u64));
-        assert_eq!((stats.unwritten, stats.closed), (None, self.closed));
+        assert_eq!(stats.closed, self.closed);
         assert_eq!(Arc::strong_count(&self.token), 1 + seen.len(), "one token for each event");
     }
 }
