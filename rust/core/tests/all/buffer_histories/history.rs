@@ -4,22 +4,11 @@ use std::hint;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use super::queues::Queue;
-use super::spec::{Answer, Op};
-
-/// A call. It took effect between `from` and `to`, two values of a counter that all threads share.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) struct Call {
-    pub(crate) thread: usize,
-    pub(crate) op: Op,
-    pub(crate) answer: Answer,
-    pub(crate) from: usize,
-    pub(crate) to: usize,
-}
+use super::calls::{Call, Op, Queue};
 
 impl Call {
     pub(crate) const fn overlaps(&self, other: &Self) -> bool {
-        self.thread != other.thread && self.from < other.to && other.from < self.to
+        self.from != other.from && self.from < other.to && other.from < self.to
     }
 }
 
@@ -38,12 +27,14 @@ impl Random {
         (mixed ^ mixed >> 31) % end
     }
 
-    fn op(&mut self, value: u32) -> Op {
-        match self.below(32) {
+    fn op(&mut self, value: u64) -> Op {
+        match self.below(38) {
             0..14 => Op::Push(value),
             14..22 => Op::Pop,
             22..27 => Op::Drain(1 + self.below(3) as usize),
             27..31 => Op::Watermark,
+            31..34 => Op::PushMany { first: value, count: 2 + self.below(2) as usize },
+            34..37 => Op::Len,
             _ => Op::Close,
         }
     }
@@ -53,26 +44,24 @@ impl Random {
 /// length of a history.
 pub(crate) fn record(queue: &impl Queue, random: &mut Random) -> Vec<Call> {
     let threads = 2 + random.below(2) as usize;
-    let plans = (0..threads).map(|thread| (0..6).map(|at| random.op(10 * thread as u32 + at)).collect::<Vec<_>>());
+    let plans =
+        (0..threads).map(|thread| (0..6).map(|at| random.op(100 * thread as u64 + 10 * at)).collect::<Vec<_>>());
     let plans: Vec<_> = plans.collect();
     let (arrived, moments) = (AtomicUsize::new(0), AtomicUsize::new(0));
-    let moment = || moments.fetch_add(1, Ordering::SeqCst);
-    let play = |(thread, plan): (usize, Vec<Op>)| {
+    let play = |plan: Vec<Op>| {
         arrived.fetch_add(1, Ordering::SeqCst);
         let mut turns = 0;
         while arrived.load(Ordering::SeqCst) < threads {
             turns += 1;
             if turns % 1000 == 0 { thread::yield_now() } else { hint::spin_loop() }
         }
-        let call = |op: Op| {
-            let from = moment();
-            let answer = queue.call(&op);
-            Call { thread, op, answer, from, to: moment() }
-        };
-        plan.into_iter().map(call).collect::<Vec<_>>()
+        plan.into_iter().map(|op| queue.record(op, &moments)).collect::<Vec<_>>()
     };
-    thread::scope(|scope| {
-        let handles: Vec<_> = plans.into_iter().enumerate().map(|part| scope.spawn(|| play(part))).collect();
+    let mut history: Vec<_> = thread::scope(|scope| {
+        let handles: Vec<_> = plans.into_iter().map(|plan| scope.spawn(|| play(plan))).collect();
         handles.into_iter().flat_map(|handle| handle.join().unwrap()).collect()
-    })
+    });
+    // The last calls reveal what the threads have left behind.
+    history.extend([Op::Drain(usize::MAX), Op::Stats].map(|op| queue.record(op, &moments)));
+    history
 }

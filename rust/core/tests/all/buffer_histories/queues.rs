@@ -1,20 +1,16 @@
-//! The tested queues: the event buffer, and a queue with a lock and deliberate mistakes.
+//! A time source that provokes races in the event buffer, and a queue with a lock and deliberate mistakes.
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, MutexGuard};
 use std::thread;
 
-use flocktime_core::{Empty, EventBuffer, Refused, SourceFailed, TimeSource, Timestamp};
+use flocktime_core::{Refused, SourceFailed, TimeSource};
 
-use super::spec::{Answer, Op};
-
-pub(crate) trait Queue: Sync {
-    fn call(&self, op: &Op) -> Answer;
-}
+use super::calls::{Answer, Op, Queue};
 
 /// A time that stands still. Every other reading yields the processor. `push` and `watermark` read the clock between the load and
-/// the compare-and-swap of a cursor, so another thread often runs in between.
+/// the compare-and-swap of the list's end, so another thread often runs in between.
 #[derive(Default)]
 pub(crate) struct StandingTime(AtomicU64);
 
@@ -31,35 +27,6 @@ impl TimeSource for StandingTime {
     }
 }
 
-impl Queue for EventBuffer<u64, StandingTime> {
-    fn call(&self, op: &Op) -> Answer {
-        match *op {
-            Op::Push(value) => match self.try_push_with(|_| value.into()) {
-                Ok(timestamp) => Answer::Pushed(timestamp.to_u128()),
-                Err(Refused::Full { .. }) => Answer::Full,
-                Err(Refused::Closed) => Answer::Closed,
-                Err(why) => Answer::Refused(why),
-            },
-            Op::Pop => match self.try_pop() {
-                Ok((timestamp, value)) => Answer::Popped(timestamp.to_u128(), value as u32),
-                Err(Empty::Nothing) => Answer::Empty,
-                Err(Empty::Closed) => Answer::Closed,
-            },
-            Op::Drain(most) => Answer::Drained(
-                self.drain(most).into_iter().map(|(timestamp, value)| (timestamp.to_u128(), value as u32)).collect(),
-            ),
-            Op::Watermark => match self.watermark().unwrap().expect("the buffer issues the timestamps") {
-                Timestamp::MAX => Answer::FinalWatermark,
-                timestamp => Answer::Watermark(timestamp.to_u128()),
-            },
-            Op::Close => {
-                self.close();
-                Answer::Done
-            }
-        }
-    }
-}
-
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Mistake {
     None,
@@ -73,11 +40,13 @@ pub(crate) enum Mistake {
     CloseLate,
     /// The watermark is the current time, although events are inside.
     Watermark,
+    /// A drain takes at most one event.
+    ShortDrain,
 }
 
 impl Mistake {
-    pub(crate) const ALL: [Self; 5] =
-        [Self::EarlyTimestamp, Self::Newest, Self::Twice, Self::CloseLate, Self::Watermark];
+    pub(crate) const ALL: [Self; 6] =
+        [Self::EarlyTimestamp, Self::Newest, Self::Twice, Self::CloseLate, Self::Watermark, Self::ShortDrain];
 }
 
 /// A queue with a lock and one mistake.
@@ -90,7 +59,7 @@ pub(crate) struct Mistaken {
 
 #[derive(Default)]
 struct State {
-    events: VecDeque<(u128, u32)>,
+    events: VecDeque<(u128, u64)>,
     /// The last watermark or the timestamp of the last event that was taken out.
     passed: u128,
     is_closed: bool,
@@ -118,7 +87,7 @@ impl Mistaken {
         is_it
     }
 
-    fn push(&self, value: u32) -> Answer {
+    fn push(&self, value: u64) -> Answer {
         let early = self.now();
         let was_open = !self.lock().is_closed;
         let (is_early, is_late) = (self.makes(Mistake::EarlyTimestamp), self.makes(Mistake::CloseLate));
@@ -132,6 +101,17 @@ impl Mistaken {
         let timestamp = if is_early { early } else { self.now() };
         state.events.push_back((timestamp, value));
         Answer::Pushed(timestamp)
+    }
+
+    fn push_many(&self, first: u64, count: usize) -> Answer {
+        let mut batches = Vec::new();
+        for value in (first..).take(count) {
+            match self.push(value) {
+                Answer::Pushed(_) => batches.push(1),
+                refusal => return Answer::PushedMany { batches, refusal: Some(Box::new(refusal)) },
+            }
+        }
+        Answer::PushedMany { batches, refusal: None }
     }
 
     fn pop(&self) -> Answer {
@@ -155,9 +135,14 @@ impl Queue for Mistaken {
     fn call(&self, op: &Op) -> Answer {
         match *op {
             Op::Push(value) => self.push(value),
+            Op::PushAt(_) => Answer::Refused(Refused::MixedTimestamps),
+            Op::PushMany { first, count } => self.push_many(first, count),
+            Op::Len => Answer::Len(self.lock().events.len()),
+            Op::Stats => Answer::Dropped(0),
             Op::Pop => self.pop(),
             Op::Drain(most) => {
                 let mut state = self.lock();
+                let most = if self.mistake == Mistake::ShortDrain { 1 } else { most };
                 let count = most.min(state.events.len());
                 let batch: Vec<_> = state.events.drain(..count).collect();
                 state.passed = batch.last().map_or(state.passed, |&(timestamp, _)| state.passed.max(timestamp));

@@ -1,126 +1,180 @@
-//! The sequential queue, and the search for an order of calls that agrees with it.
+//! The sequential queue. `buffer_parking` uses this file too.
+//!
+//! Each call takes effect in one atomic step, with three exceptions. All steps of a call lie between its beginning and its end.
+//!
+//! - A drain that returns fewer events than requested first chooses all events that are inside, and then removes them. It can
+//!   miss a push between these steps, but never a push that had returned before the drain began.
+//! - `push_many` appends one batch in each step.
+//! - Under `DropOldest`, each eviction is a step. A push may evict only while its events do not fit.
 
 use std::collections::VecDeque;
 
-use flocktime_core::Refused;
-use stateright::semantics::{ConsistencyTester, LinearizabilityTester, SequentialSpec};
+use flocktime_core::{BufferConfig, Overflow};
 
-use super::history::Call;
+use super::calls::{Answer, Call, Op};
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Op {
-    Push(u32),
-    Pop,
-    /// Up to so many.
-    Drain(usize),
-    Watermark,
-    Close,
+/// An atomic part of a call.
+pub(crate) enum Step<'a> {
+    /// Appends consecutive values. `push_many` returns no timestamps, so they are checked when the events are taken.
+    Append {
+        first: u64,
+        count: usize,
+        timestamp: Option<u128>,
+    },
+    Refuse {
+        count: usize,
+        why: &'a Answer,
+    },
+    /// Finds that exactly these events are inside.
+    Choose(&'a [(u128, u64)]),
+    Remove(&'a [(u128, u64)]),
+    /// Any other call.
+    Whole(Op, &'a Answer),
 }
 
-/// The result of a call.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Answer {
-    Pushed(u128),
-    Full,
-    /// For a reason that does not occur in these tests.
-    Refused(Refused),
-    /// For a pop: closed and empty.
-    Closed,
-    Popped(u128, u32),
-    Empty,
-    Drained(Vec<(u128, u32)>),
-    Watermark(u128),
-    /// The watermark of a closed, empty queue.
-    FinalWatermark,
-    Done,
+/// Splits a call into the steps that its result claims.
+pub(crate) fn steps(call: &Call) -> Vec<Step<'_>> {
+    match (call.op, &call.answer) {
+        (Op::Push(first) | Op::PushAt(first), &Answer::Pushed(timestamp)) => {
+            vec![Step::Append { first, count: 1, timestamp: Some(timestamp) }]
+        }
+        (Op::Push(_) | Op::PushAt(_), why) => vec![Step::Refuse { count: 1, why }],
+        (Op::PushMany { first, count }, Answer::PushedMany { batches, refusal }) => {
+            let mut steps = Vec::new();
+            let mut accepted = 0;
+            for &size in batches {
+                steps.push(Step::Append { first: first + accepted as u64, count: size, timestamp: None });
+                accepted += size;
+            }
+            match refusal {
+                Some(why) => steps.push(Step::Refuse { count: count - accepted, why }),
+                None => assert_eq!(accepted, count, "a successful call pushes all events"),
+            }
+            steps
+        }
+        (Op::Drain(most), Answer::Drained(batch)) if batch.len() < most => {
+            vec![Step::Choose(batch), Step::Remove(batch)]
+        }
+        (Op::Drain(most), Answer::Drained(batch)) if batch.len() == most => vec![Step::Remove(batch)],
+        (op, answer) => vec![Step::Whole(op, answer)],
+    }
 }
 
-/// A bounded queue in timestamp order.
+/// A bounded queue. Without `max_delay_us`, it is in timestamp order.
 #[derive(Clone, Debug)]
-struct Spec {
-    capacity: usize,
-    events: VecDeque<(u128, u32)>,
-    /// All later events have greater timestamps.
+pub(crate) struct Spec {
+    config: BufferConfig,
+    events: VecDeque<(Option<u128>, u64)>,
+    /// All events that are pushed later have greater timestamps.
     last: u128,
-    /// The last watermark or the timestamp of the last event that was taken out.
+    /// All events that are taken later have greater timestamps, and no later watermark is smaller.
     passed: u128,
+    dropped: u64,
     is_closed: bool,
 }
 
 impl Spec {
-    /// Takes these events out. Returns whether they were the oldest.
-    fn take(&mut self, events: &[(u128, u32)]) -> bool {
-        let are_oldest =
-            events.len() <= self.events.len() && self.events.iter().zip(events).all(|(one, other)| one == other);
-        if let (true, Some(&(timestamp, _))) = (are_oldest, events.last()) {
-            self.events.drain(..events.len());
-            self.passed = self.passed.max(timestamp);
+    pub(crate) const fn new(config: BufferConfig) -> Self {
+        Self { config, events: VecDeque::new(), last: 0, passed: 0, dropped: 0, is_closed: false }
+    }
+
+    /// Returns the queue after a step, or `None` if the step is impossible now.
+    pub(crate) fn after(&self, step: &Step<'_>) -> Option<Self> {
+        let mut next = self.clone();
+        next.apply(step).then_some(next)
+    }
+
+    /// Returns the queue without its oldest event, or `None` if the step has no reason to evict that event.
+    pub(crate) fn after_eviction_for(&self, step: &Step<'_>) -> Option<Self> {
+        let (Step::Append { count, .. } | Step::Refuse { count, .. }) = *step else { return None };
+        if !self.evicts() || self.has_room(count) {
+            return None;
         }
-        are_oldest
+        let mut next = self.clone();
+        next.events.pop_front()?;
+        next.dropped += 1;
+        Some(next)
     }
 
-    fn is_full(&self) -> bool {
-        self.events.len() == self.capacity
-    }
-}
-
-impl SequentialSpec for Spec {
-    type Op = Op;
-    type Ret = Answer;
-
-    fn invoke(&mut self, _: &Op) -> Answer {
-        unreachable!("every call of a history has returned")
-    }
-
-    fn is_valid_step(&mut self, op: &Op, answer: &Answer) -> bool {
-        match (op, answer) {
-            (Op::Push(value), &Answer::Pushed(timestamp)) => {
-                let is_valid = !self.is_closed && !self.is_full() && timestamp > self.last;
-                self.events.push_back((timestamp, *value));
-                self.last = timestamp;
-                is_valid
-            }
-            (Op::Push(_), Answer::Full) => !self.is_closed && self.is_full(),
-            (Op::Push(_), Answer::Closed) => self.is_closed,
-            (Op::Pop, &Answer::Popped(timestamp, value)) => self.take(&[(timestamp, value)]),
-            (Op::Pop, Answer::Empty) => !self.is_closed && self.events.is_empty(),
-            (Op::Pop, Answer::Closed) | (Op::Watermark, Answer::FinalWatermark) => {
+    /// Returns whether the step was possible. Otherwise the state is meaningless afterwards.
+    fn apply(&mut self, step: &Step<'_>) -> bool {
+        match *step {
+            Step::Append { first, count, timestamp } => self.append(first, count, timestamp),
+            Step::Refuse { why: Answer::Full, .. } => !self.is_closed && !self.has_room(1) && !self.evicts(),
+            Step::Refuse { why: Answer::Closed, .. } => self.is_closed,
+            Step::Choose(batch) => batch.len() == self.events.len() && self.begins_with(batch),
+            Step::Remove(batch) => self.remove(batch),
+            Step::Whole(Op::Pop, &Answer::Popped(timestamp, value)) => self.remove(&[(timestamp, value)]),
+            Step::Whole(Op::Pop, Answer::Empty) => !self.is_closed && self.events.is_empty(),
+            Step::Whole(Op::Pop, Answer::Closed) | Step::Whole(Op::Watermark, Answer::FinalWatermark) => {
                 self.is_closed && self.events.is_empty()
             }
-            // A batch may miss events that were pushed during the call, but it is empty only if the queue is.
-            (Op::Drain(most), Answer::Drained(batch)) => {
-                batch.len() <= *most && if batch.is_empty() { self.events.is_empty() } else { self.take(batch) }
-            }
-            (Op::Watermark, &Answer::Watermark(timestamp)) => {
-                let is_valid = timestamp >= self.passed && self.events.iter().all(|&(inside, _)| inside > timestamp);
-                self.passed = timestamp;
-                self.last = self.last.max(timestamp);
-                is_valid
-            }
-            (Op::Close, Answer::Done) => {
+            Step::Whole(Op::Len, &Answer::Len(length)) => length == self.events.len(),
+            Step::Whole(Op::Stats, &Answer::Dropped(count)) => count == self.dropped,
+            Step::Whole(Op::Watermark, &Answer::Watermark(timestamp)) => self.raise_watermark(timestamp),
+            Step::Whole(Op::Close, Answer::Done) => {
                 self.is_closed = true;
                 true
             }
             _ => false,
         }
     }
-}
 
-/// Whether some order of these calls agrees with the sequential queue. A call that ended before another one began must come
-/// first.
-pub(crate) fn is_linearizable(history: &[Call], capacity: usize) -> bool {
-    let spec = Spec { capacity, events: VecDeque::new(), last: 0, passed: 0, is_closed: false };
-    let mut tester = LinearizabilityTester::new(spec);
-    let mut moments: Vec<_> =
-        history.iter().flat_map(|call| [(call.from, true, call), (call.to, false, call)]).collect();
-    moments.sort_unstable_by_key(|&(when, ..)| when);
-    for (_, is_begin, call) in moments {
-        let noted = if is_begin {
-            tester.on_invoke(call.thread, call.op.clone())
-        } else {
-            tester.on_return(call.thread, call.answer.clone())
-        };
-        noted.expect("one call at a time");
+    fn append(&mut self, first: u64, count: usize, timestamp: Option<u128>) -> bool {
+        if self.is_closed || !self.has_room(count) || timestamp.is_some_and(|timestamp| timestamp <= self.last) {
+            return false;
+        }
+        self.events.extend((first..).take(count).map(|value| (timestamp, value)));
+        if self.is_ordered() {
+            self.last = timestamp.unwrap_or(self.last);
+        }
+        true
     }
-    tester.is_consistent()
+
+    fn remove(&mut self, batch: &[(u128, u64)]) -> bool {
+        if !self.begins_with(batch) || !batch.is_sorted_by_key(|&(timestamp, _)| timestamp) {
+            return false;
+        }
+        for &(timestamp, _) in batch {
+            if timestamp <= self.passed {
+                return false;
+            }
+            if self.is_ordered() {
+                self.passed = timestamp;
+            }
+            self.events.pop_front();
+        }
+        true
+    }
+
+    fn raise_watermark(&mut self, watermark: u128) -> bool {
+        let mut inside = self.events.iter().filter_map(|&(timestamp, _)| timestamp);
+        let is_valid = watermark >= self.passed && inside.all(|timestamp| timestamp > watermark);
+        self.passed = watermark;
+        self.last = self.last.max(watermark);
+        is_valid
+    }
+
+    /// Whether the batch consists of the oldest events.
+    fn begins_with(&self, batch: &[(u128, u64)]) -> bool {
+        let is_in_batch = |at: usize| {
+            let (timestamp, value) = self.events[at];
+            let is_same = |event: &(u128, u64)| event.1 == value && timestamp.is_none_or(|known| known == event.0);
+            // A drain sorts the events of a queue that is not in timestamp order.
+            if self.is_ordered() { is_same(&batch[at]) } else { batch.iter().any(is_same) }
+        };
+        batch.len() <= self.events.len() && (0..batch.len()).all(is_in_batch)
+    }
+
+    fn has_room(&self, count: usize) -> bool {
+        self.events.len() + count <= self.config.capacity
+    }
+
+    fn evicts(&self) -> bool {
+        self.config.overflow == Overflow::DropOldest
+    }
+
+    const fn is_ordered(&self) -> bool {
+        self.config.max_delay_us.is_none()
+    }
 }
