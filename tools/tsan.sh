@@ -3,13 +3,12 @@
 # setarch.
 # Usage: tools/tsan.sh [TEST ARGUMENT ...], for example `tools/tsan.sh --ignored` for the long campaign.
 #
-# It reports an access to an event that is not ordered after those of the slot's previous owner, in the schedules that occurred.
-# It catches each of the four orderings of a slot's `state` if it is made Relaxed, and a slot that is freed before its event is
-# moved out.
+# It reports data races in the schedules that occurred. A node's fields are atomic, so only two kinds of access can race: the use
+# of an event's contents, and the initialisation of a node. The run fails if all orderings in `word.rs` and `node.rs` of
+# rust/core/src/event_list are made Relaxed.
 #
-# It does not find wrong watermarks. The models do (rust/core/tests/buffer_loom). The 128-bit atomics differ
-# from the shipped ones: the sanitizer does not see assembler, so `portable-atomic` uses those of the compiler here. (Otherwise
-# there is a false report: `visit` releases the slots through `front` and not through their `state`.)
+# It does not find stale values of atomics, or wrong watermarks. The models do (rust/core/tests/buffer_loom). The 128-bit atomics
+# differ from the shipped ones: the sanitizer does not see assembler, so `portable-atomic` uses those of the compiler here.
 #
 # The standard library is not instrumented, so some of its correct code is reported. Two such places are suppressed: the channel
 # of the test harness and standard output.

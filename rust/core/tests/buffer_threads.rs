@@ -43,7 +43,7 @@ struct Event<'a> {
 }
 
 impl<'a> Event<'a> {
-    fn new(ledger: &'a Ledger, producer: u32, number: u32) -> Box<Self> {
+    fn boxed(ledger: &'a Ledger, producer: u32, number: u32) -> Box<Self> {
         ledger.note(producer, number, EXISTS);
         Box::new(Self { ledger, producer, number })
     }
@@ -81,10 +81,10 @@ fn produce<'a>(buffer: &Buffer<'a>, ledger: &'a Ledger, producer: u32, overflow:
         let count = if number % 64 == 63 { 5.min(ledger.each - number) } else { 1 };
         let done = if count > 1 {
             buffer.try_push_many_with(count as usize, |from, run| {
-                (number + from as u32..).take(run.len()).map(|number| Event::new(ledger, producer, number)).collect()
+                (number + from as u32..).take(run.len()).map(|number| Event::boxed(ledger, producer, number)).collect()
             })
         } else {
-            let done = buffer.try_push_with(|_| Event::new(ledger, producer, number));
+            let done = buffer.try_push_with(|_| Event::boxed(ledger, producer, number));
             done.map_err(|why| (0, why)).map(|timestamp| {
                 assert!(timestamp > last, "{timestamp} does not follow {last}");
                 last = timestamp;
@@ -92,7 +92,7 @@ fn produce<'a>(buffer: &Buffer<'a>, ledger: &'a Ledger, producer: u32, overflow:
         };
         let next = number + count;
         if let Err((pushed, why)) = done {
-            assert!(matches!(why, Refused::Full { capacity: CAPACITY, .. }), "{why:?}");
+            assert!(matches!(why, Refused::Full { capacity: CAPACITY }), "{why:?}");
             number += pushed as u32;
             thread::yield_now();
             if overflow == Overflow::Block {
@@ -218,7 +218,8 @@ fn campaign(each: u32) {
     for consumers in [1, 2] {
         let rejecting = hammer(Overflow::Reject, consumers, each);
         assert_eq!(rejecting.dropped, 0);
-        hammer(Overflow::DropOldest, consumers, each);
+        let dropping = hammer(Overflow::DropOldest, consumers, each);
+        assert_eq!(dropping.rejected, 0);
         let blocking = hammer(Overflow::Block, consumers, each);
         assert_eq!((blocking.dropped, blocking.rejected), (0, 0));
     }
