@@ -101,7 +101,7 @@ def test_only_the_first_call_in_a_child_allocates(tmp_path: Path) -> None:
         return resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
 
     (faults,) = forked([child], tmp_path)
-    assert faults < 1_000, "several calls have allocated a ring"
+    assert faults < 1_000, "several calls have allocated a new buffer"
 
 
 def test_a_child_starts_with_an_open_buffer(tmp_path: Path) -> None:

@@ -93,6 +93,7 @@ def _run(buffer: EventBuffer, count: int, batch: int, consumers: list[int | None
     assert adds_up(buffer)
     assert (stats.pushed, stats.rejected, stats.inside) == (PRODUCERS * count, refused, 0)
     assert stats.drained + stats.dropped == pushed
+    assert refused == 0 or buffer.overflow == "reject"
     for each in batches:
         assert is_ascending([pair for batch in each for pair in batch]), "a consumer's batches are out of order"
     # All batches together are one sequence, in which the events of each producer are in order and unique.

@@ -88,7 +88,7 @@ def test_any_object_is_an_event() -> None:
 
 
 def test_any_capacity_is_exact() -> None:
-    """The capacity need not be a power of two: exactly that many events fit, also after the ring has wrapped around."""
+    """The capacity need not be a power of two: exactly that many events fit, also after the buffer has been reused."""
     for capacity in [1, 2, 3, 4, 5, 7, 8, 9, 100]:
         buffer = EventBuffer(capacity)
         for lap in range(5):

@@ -217,7 +217,7 @@ def test_a_batch_with_timestamps() -> None:
 @pytest.mark.parametrize("overflow", ["reject", "drop_oldest", "block"])
 @pytest.mark.parametrize("capacity", [1, 3, 8])
 def test_wrapping_around(overflow: Any, capacity: int) -> None:
-    """No event is lost, duplicated or out of order when the ring wraps around, also if batches do not divide the capacity."""
+    """No event is lost, duplicated or out of order when memory is reused, also if batches do not divide the capacity."""
     buffer = EventBuffer(capacity, overflow=overflow, clock=Clock(source=ManualSource(start_us=NOW_US)))
     last, taken, pushed = Timestamp.MIN, [], 0
     for turn in range(200):
