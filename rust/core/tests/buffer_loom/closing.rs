@@ -2,7 +2,7 @@
 
 use flocktime_core::{Empty, Overflow, Refused};
 
-use crate::explore::{ANY, EITHER_FIRST, Threads, explore};
+use crate::explore::{ANY, EITHER_FIRST, Handle, Threads, explore};
 use crate::fixture::{Fixture, assert_ascending, ids};
 
 /// A push beside `close` is accepted or refused. Accepted events can be taken out, and then the buffer reports that it is closed.
@@ -96,10 +96,25 @@ fn drop_oldest_and_drop_oldest() {
         let mut threads = Threads::new(&fixture);
         let producers = [1, 2].map(|id| threads.add(move |fixture| fixture.push(id)));
         threads.run(order);
-        let pushed = producers.map(|thread| thread.result());
+        let pushed = producers.map(Handle::result);
         assert!(pushed.iter().all(Result::is_ok), "{pushed:?}");
         let last = pushed.iter().flatten().max().expect("one of them is accepted");
         assert_eq!(fixture.rest().first().map(|(timestamp, _)| timestamp), Some(last));
+        fixture.finish();
+    });
+}
+
+/// `DropOldest` evicts nothing if a consumer has made room meanwhile.
+#[test]
+fn drop_oldest_evicts_only_from_a_full_buffer() {
+    explore("drop_oldest | pop", 5, EITHER_FIRST, |order| {
+        let fixture = Fixture::with(2, Overflow::DropOldest).holding(2);
+        let mut threads = Threads::new(&fixture);
+        let _producer = threads.add(|fixture| fixture.put(2));
+        let consumer = threads.add(Fixture::pop);
+        threads.run(order);
+        let seen = ids(consumer.result().iter().chain(&fixture.rest()));
+        assert!(seen.contains(&1), "an event was evicted although there was room: {seen:?}");
         fixture.finish();
     });
 }

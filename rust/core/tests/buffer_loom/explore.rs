@@ -25,7 +25,7 @@ pub(crate) const ANY: &[Order] = &[&[0, 1, 2], &[0, 2, 1], &[1, 0, 2], &[1, 2, 0
 ///
 /// The model checker varies the order of two steps if they access the same word. But it remembers only one reader of a word, so a
 /// thread that loads and then swaps a word can hide an earlier load by another thread (tokio-rs/loom, issues 166 and 392). Other
-/// start orders reveal the missing interleavings.
+/// start orders reveal many of the missing interleavings.
 pub(crate) fn explore(
     name: &str,
     preemptions: usize,
@@ -49,10 +49,12 @@ pub(crate) fn explore(
     println!("{name}: {count} executions with up to {preemptions} preemptions, {seconds:.1} s");
 }
 
+type Body = Box<dyn FnOnce(&Fixture)>;
+
 /// The threads of a model, before they start.
 pub(crate) struct Threads<'a> {
     fixture: &'a Fixture,
-    bodies: Vec<Option<Box<dyn FnOnce(&Fixture)>>>,
+    bodies: Vec<Option<Body>>,
 }
 
 /// The result of a thread, available after [`Threads::run`].
@@ -74,13 +76,15 @@ impl<'a> Threads<'a> {
     pub(crate) fn run(mut self, order: Order) {
         let mut bodies = order.iter().filter_map(|&at| self.bodies.get_mut(at)?.take());
         let Some(first) = bodies.next() else { return };
-        let spawn = |body: Box<dyn FnOnce(&Fixture)>| {
+        let spawn = |body: Body| {
             let fixture = self.fixture.clone();
             thread::spawn(move || body(&fixture))
         };
         let threads: Vec<_> = bodies.map(spawn).collect();
         first(self.fixture);
-        threads.into_iter().for_each(|thread| thread.join().unwrap());
+        for thread in threads {
+            thread.join().unwrap();
+        }
     }
 }
 

@@ -12,8 +12,10 @@ use crate::explore::pause;
 
 /// The first reading of the clock, in microseconds.
 pub(crate) const START_US: i64 = 1000;
+/// How late an event may come if timestamps are given, in microseconds.
+pub(crate) const MAX_DELAY_US: u64 = 10;
 
-/// How many events of each number were created and not dropped. A push that has to take a second timestamp creates a second event.
+/// How many events of each number were created and not dropped.
 /// With atomics of `std`, so that it does not order the threads of a model.
 #[derive(Clone, Debug, Default)]
 struct Alive(Arc<[AtomicI64; 8]>);
@@ -99,16 +101,31 @@ impl Fixture {
         Self::new(BufferConfig::new(capacity))
     }
 
+    /// A buffer that also accepts given timestamps.
+    pub(crate) fn delayed(capacity: usize) -> Self {
+        Self::new(BufferConfig { max_delay_us: Some(MAX_DELAY_US), ..BufferConfig::new(capacity) })
+    }
+
     pub(crate) fn with(capacity: usize, overflow: Overflow) -> Self {
         Self::new(BufferConfig { overflow, ..BufferConfig::new(capacity) })
     }
 
     /// The same with an empty buffer whose tickets start over after `count` events.
-    pub(crate) fn before_lap(self, count: u64) -> Self {
-        const TICKETS: u64 = 1 << 48;
+    pub(crate) fn before_tickets_wrap(self, count: u64) -> Self {
+        const TICKETS: u64 = 1 << 47;
         let config = BufferConfig::new(self.buffer.capacity());
         let buffer = EventBuffer::starting_at(Arc::clone(self.buffer.clock()), config, TICKETS - count);
         Self { buffer: Arc::new(buffer.unwrap()), ..self }
+    }
+
+    /// The same after the buffer has been full once. The next `capacity - 1` pushes then find room and spare nodes at once, which
+    /// saves so many steps that a model of several producers can afford more preemptions. `supply.rs` covers the other paths.
+    pub(crate) fn warm(self) -> Self {
+        self.push_many(self.buffer.capacity());
+        self.rest();
+        self.put(0); // This push refreshes `recent_front`.
+        self.pop();
+        self
     }
 
     /// The same with `count` events inside, numbered from zero.
@@ -119,6 +136,7 @@ impl Fixture {
         self
     }
 
+    #[allow(clippy::unnecessary_box_returns, reason = "an event must fit into one word")]
     pub(crate) fn event(&self, id: usize) -> Box<Event> {
         self.alive.0[id].fetch_add(1, Ordering::Relaxed);
         Box::new(Event { id, alive: self.alive.clone(), access: UnsafeCell::new(()) })

@@ -69,7 +69,7 @@ fn visit_and_drop_oldest() {
     });
 }
 
-/// The watermark of an empty buffer raises the cursor that a visit seals.
+/// The watermark never goes back, even if it reads `front` while a visit has pinned it.
 #[test]
 fn visit_and_watermark() {
     explore("visit | watermark | push and pop", 2, ANY, |order| {

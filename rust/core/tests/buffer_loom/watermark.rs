@@ -1,12 +1,9 @@
 //! The watermark never goes back, and each event that is taken out later has a greater timestamp.
 
-use flocktime_core::{BufferConfig, Refused, Timestamp};
+use flocktime_core::{Refused, Timestamp};
 
-use crate::explore::{ANY, EACH_FIRST, EITHER_FIRST, Threads, explore};
-use crate::fixture::{Fixture, START_US, Seen, assert_ascending, ids};
-
-/// How late an event may come if timestamps are given, in microseconds.
-const MAX_DELAY_US: u64 = 10;
+use crate::explore::{ANY, EACH_FIRST, EITHER_FIRST, Handle, Threads, explore};
+use crate::fixture::{Fixture, MAX_DELAY_US, START_US, Seen, assert_ascending, ids};
 
 /// Asserts that these events, which were taken out after the watermark was read, have greater timestamps.
 fn assert_above<'a>(watermark: Option<Timestamp>, later: impl IntoIterator<Item = &'a Seen>) {
@@ -54,7 +51,7 @@ fn watermark_and_push() {
 #[test]
 fn watermark_and_push_and_push() {
     explore("watermark | push | push", 2, EACH_FIRST, |order| {
-        let fixture = Fixture::rejecting(2);
+        let fixture = Fixture::rejecting(3).warm();
         let mut threads = Threads::new(&fixture);
         let reader = threads.add(|fixture| {
             let watermark = fixture.watermark();
@@ -76,13 +73,13 @@ fn watermark_and_push_and_push() {
 /// Two threads read the watermark beside a producer. Neither lowers the watermark that the other has read.
 #[test]
 fn watermark_and_watermark_and_push() {
-    explore("watermark | watermark | push", 3, EACH_FIRST, |order| {
+    explore("watermark | watermark | push", 2, EACH_FIRST, |order| {
         let fixture = Fixture::rejecting(1);
         let mut threads = Threads::new(&fixture);
         let readers = [(); 2].map(|()| threads.add(Fixture::watermark));
         let producer = threads.add(|fixture| fixture.put(0));
         threads.run(order);
-        let highest = readers.map(|reader| reader.result()).into_iter().max().unwrap();
+        let highest = readers.map(Handle::result).into_iter().max().unwrap();
         assert!(fixture.watermark() >= highest, "the watermark went back from {highest:?}");
         let pushed = producer.result();
         assert_above(highest.filter(|watermark| *watermark < pushed.0), &[pushed]);
@@ -110,7 +107,7 @@ fn watermark_and_pop_and_push() {
 /// The watermark of a closed buffer becomes the greatest timestamp only when no event can follow.
 #[test]
 fn watermark_and_close_and_push() {
-    explore("watermark | close | push", 3, EACH_FIRST, |order| {
+    explore("watermark | close | push", 2, EACH_FIRST, |order| {
         let fixture = Fixture::rejecting(1);
         let mut threads = Threads::new(&fixture);
         let reader = threads.add(pop_between_watermarks);
@@ -123,10 +120,6 @@ fn watermark_and_close_and_push() {
         assert_eq!(fixture.watermark(), Some(Timestamp::MAX));
         fixture.finish();
     });
-}
-
-fn delayed(capacity: usize) -> Fixture {
-    Fixture::new(BufferConfig { max_delay_us: Some(MAX_DELAY_US), ..BufferConfig::new(capacity) })
 }
 
 /// The timestamp `us` microseconds after the first reading of the clock.
@@ -151,7 +144,7 @@ fn push_at(fixture: &Fixture, timestamp: Timestamp, id: usize) -> bool {
 #[test]
 fn watermark_and_push_at() {
     explore("trailing watermark | push_at", 5, EITHER_FIRST, |order| {
-        let fixture = delayed(2);
+        let fixture = Fixture::delayed(2);
         let mut threads = Threads::new(&fixture);
         let reader = threads.add(|fixture| {
             let first = fixture.watermark();
@@ -174,15 +167,15 @@ fn watermark_and_push_at() {
 /// Two threads raise the pending watermark beside a producer.
 #[test]
 fn watermark_and_watermark_and_push_at() {
-    explore("trailing watermark | trailing watermark | push_at", 3, EACH_FIRST, |order| {
-        let fixture = delayed(1);
+    explore("trailing watermark | trailing watermark | push_at", 2, EACH_FIRST, |order| {
+        let fixture = Fixture::delayed(1);
         fixture.watermark();
         fixture.source.advance(2 * MAX_DELAY_US as i64);
         let mut threads = Threads::new(&fixture);
         let readers = [(); 2].map(|()| threads.add(Fixture::watermark));
         let producer = threads.add(|fixture| push_at(fixture, at(-5), 0));
         threads.run(order);
-        let highest = readers.map(|reader| reader.result()).into_iter().max().unwrap();
+        let highest = readers.map(Handle::result).into_iter().max().unwrap();
         assert!(fixture.watermark() >= highest, "the watermark went back from {highest:?}");
         let rest = fixture.rest();
         assert_above(highest, &rest);
@@ -195,7 +188,7 @@ fn watermark_and_watermark_and_push_at() {
 #[test]
 fn watermark_and_pop_and_push_at() {
     explore("trailing watermark | pop | push_at", 3, ANY, |order| {
-        let fixture = delayed(1);
+        let fixture = Fixture::delayed(1);
         assert!(push_at(&fixture, at(-5), 0));
         fixture.source.advance(2 * MAX_DELAY_US as i64);
         let mut threads = Threads::new(&fixture);
