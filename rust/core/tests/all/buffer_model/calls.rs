@@ -97,15 +97,15 @@ impl Model {
         let (first, token) = (self.next + 1, Arc::clone(&self.token));
         let done = self.buffer.try_push_many_with(count, |from, run: Run| {
             assert_eq!(from, made.len());
-            made.extend((first + from as u64..).zip(run).map(|(number, timestamp)| Some((timestamp, number))));
-            made[from..].iter().flatten().map(|&(_, number)| Box::new((number, Arc::clone(&token)))).collect()
+            made.extend((first + from as u64..).zip(run).map(|(number, timestamp)| (timestamp, number)));
+            made[from..].iter().map(|&(_, number)| Box::new((number, Arc::clone(&token)))).collect()
         });
         drop(token);
         self.next += made.len() as u64;
         self.note_push(count);
         let mut refused = None;
         for at in 0..count {
-            let one = made.get(at).copied().flatten();
+            let one = made.get(at);
             let expected = self.expect_push(one.map(|one| one.1), one.map(|one| one.0));
             refused = refused.or(expected.err().map(|why| (at, why)));
         }

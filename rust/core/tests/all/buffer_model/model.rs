@@ -17,8 +17,8 @@ pub(crate) struct Model {
     pub(crate) token: Arc<()>,
     pub(crate) first_ticket: u64,
     pub(crate) next: u64,
-    /// Oldest first. `None` is an event that the closure did not create. The timestamp is set after the first visit.
-    pub(crate) inside: VecDeque<Option<(Option<Timestamp>, u64)>>,
+    /// Oldest first. The timestamp is set after the first visit.
+    pub(crate) inside: VecDeque<(Option<Timestamp>, u64)>,
     /// Whether the buffer issues the timestamps, or `None` before that is decided.
     pub(crate) issues: Option<bool>,
     pub(crate) pushed: u64,
@@ -55,6 +55,7 @@ impl Model {
         }
     }
 
+    #[allow(clippy::unnecessary_box_returns, reason = "an event must fit into one word")]
     pub(crate) fn event(&mut self) -> Event {
         self.next += 1;
         Box::new((self.next, Arc::clone(&self.token)))
@@ -87,14 +88,14 @@ impl Model {
             return Err(why);
         }
         self.pushed += 1;
-        self.inside.push_back(number.map(|number| (timestamp, number)));
+        self.inside.push_back((timestamp, number.expect("an accepted event was created")));
         self.high_water = self.high_water.max(self.inside.len());
         Ok(())
     }
 
     pub(crate) fn drop_oldest(&mut self) {
         self.dropped += 1;
-        if let Some((timestamp, _)) = self.inside.pop_front().flatten() {
+        if let Some((timestamp, _)) = self.inside.pop_front() {
             self.last_out = timestamp.or(self.last_out);
         }
     }
@@ -118,15 +119,10 @@ impl Model {
         self.drained += out.len() as u64;
     }
 
-    /// Takes the events of the next `most` tickets. If none of those was created, continues with later tickets.
+    /// Takes up to `most` of the oldest events.
     pub(crate) fn take(&mut self, most: usize) -> Vec<(Option<Timestamp>, u64)> {
-        let mut taken = Vec::new();
-        while taken.is_empty() && most > 0 && !self.inside.is_empty() {
-            let count = most.min(self.inside.len());
-            taken.extend(self.inside.drain(..count).flatten());
-            self.dropped += (count - taken.len()) as u64;
-        }
-        taken
+        let count = most.min(self.inside.len());
+        self.inside.drain(..count).collect()
     }
 
     pub(crate) fn note_push(&mut self, pushed: usize) {
@@ -162,14 +158,14 @@ impl Model {
     pub(crate) fn check(&mut self) {
         let mut seen = Vec::new();
         self.buffer.visit(|timestamp, event| seen.push((Some(timestamp), event.0)));
-        let known: Vec<_> = self.inside.iter().flatten().copied().collect();
+        let known: Vec<_> = self.inside.iter().copied().collect();
         assert_eq!(numbers(&seen), numbers(&known));
         assert!(
             known.iter().zip(&seen).all(|(known, seen)| known.0.is_none_or(|_| known == seen)),
             "{known:?} {seen:?}"
         );
         let mut timestamps = seen.iter();
-        self.inside.iter_mut().flatten().for_each(|one| one.0 = timestamps.next().and_then(|seen| seen.0));
+        self.inside.iter_mut().for_each(|one| one.0 = timestamps.next().and_then(|seen| seen.0));
 
         let stats = self.buffer.stats();
         let counted =
