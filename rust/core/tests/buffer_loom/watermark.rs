@@ -73,7 +73,7 @@ fn watermark_and_push_and_push() {
 /// Two threads read the watermark beside a producer. Neither lowers the watermark that the other has read.
 #[test]
 fn watermark_and_watermark_and_push() {
-    explore("watermark | watermark | push", 2, EACH_FIRST, |order| {
+    explore("watermark | watermark | push", 3, EACH_FIRST, |order| {
         let fixture = Fixture::rejecting(1);
         let mut threads = Threads::new(&fixture);
         let readers = [(); 2].map(|()| threads.add(Fixture::watermark));
@@ -107,7 +107,7 @@ fn watermark_and_pop_and_push() {
 /// The watermark of a closed buffer becomes the greatest timestamp only when no event can follow.
 #[test]
 fn watermark_and_close_and_push() {
-    explore("watermark | close | push", 2, EACH_FIRST, |order| {
+    explore("watermark | close | push", 3, EACH_FIRST, |order| {
         let fixture = Fixture::rejecting(1);
         let mut threads = Threads::new(&fixture);
         let reader = threads.add(pop_between_watermarks);
@@ -167,7 +167,7 @@ fn watermark_and_push_at() {
 /// Two threads raise the pending watermark beside a producer.
 #[test]
 fn watermark_and_watermark_and_push_at() {
-    explore("trailing watermark | trailing watermark | push_at", 2, EACH_FIRST, |order| {
+    explore("trailing watermark | trailing watermark | push_at", 3, EACH_FIRST, |order| {
         let fixture = Fixture::delayed(1);
         fixture.watermark();
         fixture.source.advance(2 * MAX_DELAY_US as i64);
