@@ -1,6 +1,7 @@
 """Memory of an empty buffer with capacity 65,536: ``python -m benches.python.buffer_memory``.
 
 It is the growth of a new interpreter's resident memory, including clocks and Python objects. Linux only.
+Each buffer has once been full, because a new buffer only reserves its memory.
 """
 
 from __future__ import annotations
@@ -30,6 +31,9 @@ def _bytes_each() -> float:
     EventBuffer(CAPACITY).push(None)  # allocates what all buffers share
     before = resident_bytes()
     kept = [EventBuffer(CAPACITY) for _ in range(BUFFERS)]
+    for buffer in kept:
+        buffer.push_many([None] * CAPACITY)
+        buffer.drain()
     return (resident_bytes() - before) / len(kept)
 
 

@@ -6,7 +6,9 @@ A ``deque`` is listed only for comparison, because it is unbounded and cannot wa
 For a ``pop`` that waits, two threads send one event back and forth. The figure is the CPU time of both threads per hand-over.
 
 The time of a batch excludes pushing and freeing its events. A second row includes unpacking and freeing, which take most of the
-time for both the buffer and the queue. Memory is the growth of resident memory per buffer, in a process that creates 32 buffers.
+time for both the buffer and the queue. The row for ``push_many`` includes stamping, pushing, draining and freeing.
+
+Memory is the growth of resident memory per buffer, in a process that creates 32 buffers, and fills and drains each buffer once.
 
 Takes 10 s. Needs Linux for the memory.
 """
@@ -39,11 +41,12 @@ BUFFER, QUEUE, DEQUE = "EventBuffer", "SimpleQueue", "deque"
 CAPACITY, BATCH = 4096, 1000
 BLOCKS, BUDGET_S = 60, 90.0
 MEMORY_MIB = 4.0
-#: All loops push this object again and again.
+#: The loops of single pushes use this object again and again.
 EVENT = object()
 STAMPED, GIVEN, DELAYED = "push and pop, stamped", "push and pop, timestamp given", "the same with a max_delay"
 WAITING = "push and a pop that waits"
 DRAINED, CONSUMED = f"{BATCH} into a list", f"{BATCH} one after the other, freed"
+BATCHED = f"push_many and drain of {BATCH}, freed"
 
 
 @dataclass(frozen=True, slots=True)
@@ -59,6 +62,7 @@ BARS = (
     Bar(STAMPED, 0.95),
     Bar(GIVEN, 1.2),
     Bar(DELAYED, None),
+    Bar(BATCHED, None),
     Bar(WAITING, 1.15),
     Bar(DRAINED, 3.0, faster=True),
     Bar(CONSUMED, None, faster=True),
@@ -109,6 +113,8 @@ def _of_buffer() -> Iterator[Subject]:
         buffer = EventBuffer(CAPACITY)
         fill = loop_of("buffer.push(event)", buffer=buffer, event=EVENT)
         yield Subject(operation, BUFFER, forms.refilled, (fill, loop_of(take, buffer=buffer), BATCH), BATCH)
+    loop = loop_of("buffer.push_many(events); buffer.drain()", buffer=EventBuffer(CAPACITY), events=_batch())
+    yield Subject(BATCHED, BUFFER, loop, results=BATCH)
 
 
 def _of_queue(owner: str, queue_type: type, put: str, get: str) -> Iterator[Subject]:
@@ -124,6 +130,12 @@ def _of_queue(owner: str, queue_type: type, put: str, get: str) -> Iterator[Subj
         queue = queue_type()
         fill = loop_of(f"queue.{put}((timestamp, event))", queue=queue, **names)
         yield Subject(operation, owner, forms.refilled, (fill, loop_of(take, queue=queue, **names), BATCH), BATCH)
+    statements = f"for event in events: queue.{put}((time.time_ns(), event))\n[queue.{get}() for _ in events]"
+    yield Subject(BATCHED, owner, loop_of(statements, queue=queue_type(), events=_batch(), time=time), results=BATCH)
+
+
+def _batch() -> list[object]:
+    return [object() for _ in range(BATCH)]
 
 
 def _waiting() -> Iterator[Subject]:

@@ -104,9 +104,14 @@ def cpu(events: int, turns: int, seed: int) -> list[list[dict[str, float]]]:
 
 
 def peak_mib(mode: str, events: int, seed: int) -> float:
-    """The peak resident memory of one run. ``ru_maxrss`` would include the peak of the parent process."""
+    """The peak resident memory of one run."""
     results = WHOLE[mode](with_flocktime, sources(events, seed))
     check_counts(results, events, seed)
+    return peak_resident_mib()
+
+
+def peak_resident_mib() -> float:
+    """The peak resident memory of this process. ``ru_maxrss`` would include the peak of the parent process."""
     status = Path("/proc/self/status").read_text(encoding="utf-8")
     return int(status.partition("VmHWM:")[2].split()[0]) / 1024
 

@@ -19,7 +19,7 @@ use crate::throughput::{
 const NEVER: &str = "the operating system's clock does not fail, and the processor's counter is trusted here";
 
 type Source = CountedSource<OsSource, Tsc>;
-type Buffer = EventBuffer<u64, Source>;
+pub(crate) type Buffer = EventBuffer<u64, Source>;
 
 /// One clock for all buffers, configured as in the Python package. It needs some milliseconds to learn the rate of the processor's
 /// counter, and reads the system's clock until then.

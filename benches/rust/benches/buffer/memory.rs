@@ -1,4 +1,4 @@
-//! The resident memory of an empty buffer. Linux only.
+//! The resident memory of a full buffer. A new buffer only reserves its memory. Linux only.
 
 use std::fs;
 use std::hint::black_box;
@@ -13,8 +13,8 @@ const MOST_MIB: f64 = 4.0;
 
 /// Prints the figures, and returns the number of missed limits.
 pub(crate) fn report() -> usize {
-    println!("\nmemory of an empty buffer of {CAPACITY}, by resident pages\n");
-    let Some(ours) = mib_each(|| contenders::buffer(CAPACITY)) else {
+    println!("\nmemory of a full buffer of {CAPACITY}, by resident pages\n");
+    let Some(ours) = mib_each(full_buffer) else {
         println!("not measured: /proc/self/status has no resident memory");
         return 1;
     };
@@ -24,6 +24,14 @@ pub(crate) fn report() -> usize {
         println!("{:38} {theirs:6.2} MiB", "ArrayQueue of (u128, u64)");
     }
     usize::from(ours > MOST_MIB)
+}
+
+fn full_buffer() -> contenders::Buffer {
+    let buffer = contenders::buffer(CAPACITY);
+    for event in 0..CAPACITY as u64 {
+        buffer.try_push_with(|_| event).expect("there is room");
+    }
+    buffer
 }
 
 fn mib_each<T>(make: impl Fn() -> T) -> Option<f64> {
