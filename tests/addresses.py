@@ -5,6 +5,7 @@ from __future__ import annotations
 import atexit
 import re
 import socket
+import sys
 from functools import cache
 
 
@@ -25,6 +26,17 @@ def free_port() -> int:
     with socket.create_server(("127.0.0.1", 0)) as probe, socket.create_connection(probe.getsockname()):
         probe.accept()[0].close()
         return probe.getsockname()[1]
+
+
+def reserved_port() -> int:
+    """Like ``free_port``, but no other test gets the port until this process ends, even while the server restarts."""
+    if sys.platform != "linux":  # Only Linux lets a server listen on a port to which an idle socket is bound.
+        return free_port()
+    holder = socket.socket()
+    atexit.register(holder.close)
+    holder.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+    holder.bind(("127.0.0.1", 0))
+    return holder.getsockname()[1]
 
 
 def with_own_peers(code: str) -> str:

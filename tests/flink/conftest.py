@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING
 
 import pytest
 
-from tests.kafka.conftest import broker  # noqa: F401  # it is a fixture
+from tests.kafka.conftest import broker, shared_broker  # noqa: F401  # fixtures
 
 if TYPE_CHECKING:
     from tests.flink.clusters import Cluster

@@ -18,7 +18,7 @@ from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests import waiting
-from tests.addresses import free_port
+from tests.addresses import reserved_port
 
 SETTINGS = """\
 process.roles={roles}
@@ -51,6 +51,8 @@ broker.heartbeat.interval.ms=500
 auto.create.topics.enable=false
 leader.imbalance.check.interval.seconds=1
 log.cleaner.backoff.ms=200
+# By default, this buffer would take half of the heap.
+log.cleaner.dedupe.buffer.size=16777216
 log.retention.check.interval.ms=500
 """
 
@@ -78,6 +80,10 @@ class Node:
         """Start it. Its log continues."""
         with (self.folder / "log").open("a") as log:
             self._process = subprocess.Popen(self._command, stdout=log, stderr=log)
+
+    def is_running(self) -> bool:
+        """Whether the process has not ended."""
+        return self._process.poll() is None
 
     def kill(self) -> None:
         """End it at once."""
@@ -155,7 +161,7 @@ class Broker:
                     producer.produce(topic, data, partition=partition, timestamp=ms)
                     break
                 producer.poll(0.1)
-        assert producer.flush(60) == 0
+        assert producer.flush(60) == 0, f"messages were not delivered:\n{self.log()}"
         if transaction:
             getattr(producer, f"{transaction}_transaction")(60)
 
@@ -220,7 +226,7 @@ def started(folder: Path, jars: str, replicas: int = 1, session_s: int = 3) -> I
     A broker loses its partitions after ``session_s`` without a heartbeat. A short time suits tests that kill a broker, but a busy
     machine can exceed it too.
     """
-    controller, *others = (free_port() for _ in range(2 * replicas + 1))
+    controller, *others = (reserved_port() for _ in range(2 * replicas + 1))
     ports, logins = others[:replicas], others[replicas:]
 
     def tool(name: str, *arguments: str) -> list[str]:

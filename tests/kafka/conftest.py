@@ -7,6 +7,7 @@ import os
 import re
 import subprocess
 from collections.abc import Callable, Iterator
+from contextlib import ExitStack
 from dataclasses import asdict
 from pathlib import Path
 from typing import TYPE_CHECKING
@@ -40,12 +41,26 @@ def kafka_jars() -> str:
 
 
 @pytest.fixture(scope="session")
-def broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
-    """Apache Kafka with one broker."""
+def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
+    """Apache Kafka with one broker, for all tests of a process."""
     from tests.kafka.broker import started
 
     with started(tmp_path_factory.mktemp("kafka"), kafka_jars()) as broker:
         yield broker
+
+
+@pytest.fixture
+def broker(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
+    """Apache Kafka with one broker. A test that kills it gets its own, so that no recovery depends on the topics of other tests."""
+    from tests.kafka.broker import started
+
+    with ExitStack() as stack:
+        if request.node.get_closest_marker("kills_broker"):
+            broker = stack.enter_context(started(tmp_path_factory.mktemp("kafka"), kafka_jars()))
+        else:
+            broker = request.getfixturevalue("shared_broker")
+        yield broker
+        assert broker.nodes[0].is_running(), f"the broker has ended:\n{broker.log()}"
 
 
 @pytest.fixture

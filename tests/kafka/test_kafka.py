@@ -91,6 +91,7 @@ def test_a_topic_is_made_again_unnoticed(broker: Broker, settings: Settings, sta
     await_truth(settings, old + new)
 
 
+@pytest.mark.kills_broker
 def test_a_log_that_was_cut(broker: Broker, settings: Settings, start: Start) -> None:
     """A broker loses its latest messages in a power failure, and gets others. The job names where they begin."""
     ms = now() - HOUR

@@ -92,6 +92,7 @@ def test_paths_are_equal_in_process_on_redis_and_on_kafka(broker, settings, star
     assert on_kafka(events, broker, settings, start) == final(panes)
 
 
+@pytest.mark.kills_broker
 def test_sessions_span_transactions_kills_and_a_broker_restart(broker, settings, start):
     """Each replay passes transaction markers, and aborted messages whose timestamps would close all sessions."""
     settings.gap = 2
@@ -131,6 +132,7 @@ def test_another_gap_needs_a_new_group(broker, settings):
     assert positions(broker, settings) == [100]
 
 
+@pytest.mark.kills_broker
 def test_a_table_has_whole_paths_after_a_broker_restart(broker, settings, start, rng, tmp_path, campaign):
     """Clocks are skewed, and the collector is killed twice. The outage delays all events of one service by 30 s."""
     del settings.config["group.instance.id"]  # After an outage, librdkafka's delayed commit can fence a static member.
