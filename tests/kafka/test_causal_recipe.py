@@ -62,7 +62,7 @@ def test_a_backlog_with_overlapping_instances(shop, rng, campaign):
 
 def test_a_payment_without_its_order_is_parked(shop):
     """It is not stored as an effect."""
-    billing = shop.billing(("CausalBuffer(", "CausalBuffer(max_wait=0.1, "))
+    billing = shop.billing(("max_wait=120", "max_wait=0.1"))
     shop.send("payments", [0])
     with billing.instance() as consumer:
         billing.wait(consumer, lambda: billing.texts("parked"))

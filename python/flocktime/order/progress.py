@@ -340,17 +340,25 @@ class BufferProgress(Progress):
     call ``advance``, which therefore writes to ``news`` instead. The buffer later moves those entries to ``_positions``.
     """
 
-    def __init__(self, logs: Iterable[str] | None) -> None:
+    def __init__(self, logs: Iterable[str] | None, has_unapplied: Callable[[str, int], bool]) -> None:
         super().__init__(logs)
+        self._has_unapplied = has_unapplied
         self._advanced = self.news = dict[str, int]()
 
     def missing(self, past: VersionVector) -> VersionVector:
         # Check ``news`` before ``_positions``. In the opposite order, both checks could miss an entry that the buffer moves from
         # ``news`` to ``_positions`` in between.
         # Do not copy ``news``, because that would take the dictionary's internal lock on free-threaded Python.
-        if (news := self.news) and isinstance(past, VersionVector):
-            past = VersionVector._of({log: needed for log, needed in past.items() if not covers(news, log, needed)})
+        if self.news and isinstance(past, VersionVector):
+            past = VersionVector._of({log: needed for log, needed in past.items() if not self._news_cover(log, needed)})
         return super().missing(past)
+
+    def _news_cover(self, log: str, needed: int) -> bool:
+        """Return whether ``news`` has an entry that covers a position, and that the buffer will not postpone."""
+        for name in (log, log_of(log)):
+            if (position := self.news.get(name, 0)) >= needed and not self._has_unapplied(name, position):
+                return True
+        return False
 
     def forget(self, log: str, position: int) -> None:
         """Remove an entry from ``news`` after the buffer has applied it. Keep the entry if the log has advanced again."""
