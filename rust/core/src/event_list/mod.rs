@@ -118,12 +118,19 @@ impl<T: Event> EventList<T> {
 
     /// The number of events that were inside at one moment of the call.
     pub(crate) fn length(&self) -> u64 {
+        let (taken, accepted) = self.tickets();
+        accepted - taken
+    }
+
+    /// The tickets of `front` and of the end, both at one moment of the call.
+    #[inline]
+    pub(crate) fn tickets(&self) -> (u64, u64) {
         loop {
             let taken = self.taken();
             let accepted = self.back().ticket();
             // Without this check, a stopped thread would count all events that have passed through the list meanwhile.
             if accepted == taken || self.taken() == taken {
-                return accepted - taken;
+                return (taken, accepted);
             }
         }
     }

@@ -6,10 +6,15 @@ use crate::fixture::Fixture;
 /// Events that pass through the buffer during the call are not added up.
 #[test]
 fn length_beside_passing_events() {
-    explore("len | push and pop twice", 4, EITHER_FIRST, |order| {
+    count_beside_passing_events("len | push and pop twice", |fixture| fixture.buffer.len() as u64);
+    count_beside_passing_events("stats | push and pop twice", |fixture| fixture.buffer.stats().inside);
+}
+
+fn count_beside_passing_events(name: &str, count: fn(&Fixture) -> u64) {
+    explore(name, 4, EITHER_FIRST, move |order| {
         let fixture = Fixture::rejecting(3).holding(1);
         let mut threads = Threads::new(&fixture);
-        let reader = threads.add(|fixture| fixture.buffer.len());
+        let reader = threads.add(count);
         let _passer = threads.add(|fixture| {
             for id in [1, 2] {
                 fixture.put(id);
