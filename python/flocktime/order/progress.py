@@ -116,7 +116,7 @@ class Progress:
                 # already stored, a retry of this call would skip the wake-up.
                 self._wake_waiters(log, position)
                 self._advanced[log] = position
-                # A ``BufferProgress`` skips this step, because its ``CausalBuffer`` calls ``_limit_memory`` itself.
+                # A ``BufferProgress`` skips this step, because its ``CausalBuffer`` calls ``drop_covered_lanes``.
                 if self._advanced is self._positions:
                     self._limit_memory()
 
@@ -336,14 +336,27 @@ class Progress:
 class BufferProgress(Progress):
     """The ``Progress`` of a ``CausalBuffer``.
 
-    The buffer's thread writes to ``_positions`` without the lock, so no other thread may write to that dictionary. Any thread may
-    call ``advance``, which therefore writes to ``news`` instead. The buffer later moves those entries to ``_positions``.
+    The buffer's thread writes to ``positions`` without the lock, so no other thread may write to that dictionary. Any thread may
+    call ``advance``, which therefore writes to ``news`` instead. The buffer later moves those entries to ``positions``.
+
+    The members that this class adds are meant only for the buffer. What the buffer reads for each message is a plain attribute,
+    to avoid the cost of a call.
+
+    Attributes:
+        positions: The applied position of each log and lane.
+        news: The positions that were passed to ``advance``, and that the buffer has not processed yet.
+        waiters: The callers that wait, by log or lane. While this is empty, the buffer need not call ``wake``.
     """
 
     def __init__(self, logs: Iterable[str] | None, has_unapplied: Callable[[str, int], bool]) -> None:
         super().__init__(logs)
         self._has_unapplied = has_unapplied
         self._advanced = self.news = dict[str, int]()
+        self.positions = self._positions
+
+    def _start_waiting(self) -> None:
+        super()._start_waiting()
+        self.waiters = self._waiting  # This is not in ``__init__``, because a forked child replaces the dictionary.
 
     def missing(self, past: VersionVector) -> VersionVector:
         # Check ``news`` before ``_positions``. In the opposite order, both checks could miss an entry that the buffer moves from
@@ -365,6 +378,27 @@ class BufferProgress(Progress):
         with self._lock:
             if self.news.get(log) == position:
                 del self.news[log]
+
+    def missing_without_news(self, past: VersionVector) -> VersionVector:
+        """Like ``missing``, but ignore the positions that the buffer has not processed yet."""
+        return super().missing(past)
+
+    def tracks(self, log: str) -> bool:
+        """Return whether the buffer accepts the messages of a log."""
+        return self._logs is None or log in self._logs
+
+    def wake(self, log: str, position: int) -> None:
+        """Wake the callers that wait for a log or lane, after the buffer has raised its entry in ``positions``."""
+        self._wake_waiters(log, position)
+
+    def drop_covered_lanes(self) -> int:
+        """Drop some lanes that their log's position covers. Return the size of ``positions`` at which to call this again."""
+        self._limit_memory()
+        return self._many
+
+    def dropped_up_to(self, log: str) -> int:
+        """Return the greatest position among the dropped lanes of a log, or 0 if no lane was dropped."""
+        return self._forgotten.get(log, 0)
 
 
 def _deadline(timeout: float | timedelta | None) -> Deadline:
