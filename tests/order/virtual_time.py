@@ -57,7 +57,8 @@ class VirtualTime(selectors.SelectSelector):
             self._turns_without_waiting = 0
         if self._turns_without_waiting == MOST_TURNS:
             raise TimeoutError("a task spins")
-        self.advance(timeout)
+        # Each turn takes some time, as in reality. Otherwise a wait as short as a rounding error would repeat forever.
+        self.advance(max(timeout, 1e-6))
         return []
 
     def host(self, error=0):
