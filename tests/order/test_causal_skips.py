@@ -55,6 +55,17 @@ def test_done_wakes_the_reader_of_a_skipped_position(lane, advanced):
     assert woken
 
 
+def test_a_message_is_not_applied_before_pop():
+    """A consumer advances the lane after each record, whether it has pushed or skipped that record."""
+    buffer = CausalBuffer()
+    buffer.push("paid", "payments#17", 1, now=0)
+    buffer.progress.advance("payments#17", 1)
+    delivery = take(buffer)
+    assert buffer.applied == {}
+    buffer.done(delivery)
+    assert buffer.applied == {"payments": 1}
+
+
 def test_a_release_does_not_apply_an_announced_message():
     """A lane is advanced to its held message. That message is still unapplied when its cause is done."""
     buffer = CausalBuffer()

@@ -36,6 +36,7 @@ class Delivery:
         "_after",
         "_earlier",
         "_held",
+        "_is_popped",
         "_lane_end",
         "_later",
         "_next_in_lane",
@@ -65,6 +66,7 @@ class Delivery:
         self._origin = origin
         #: What the message waits for; ``None`` if it is ready or being handled.
         self._held: Held | None = None
+        self._is_popped = False
         #: The messages of a lane form a linked list. In the first message, ``_lane_end`` points to the last message, or is
         #: ``None`` if the lane has only one message.
         self._next_in_lane: Delivery | None = None
