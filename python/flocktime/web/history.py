@@ -13,7 +13,7 @@ from typing import Any, Final, NamedTuple
 from weakref import ref
 
 from flocktime._common.steady import monotonic
-from flocktime.flock import Flock
+from flocktime.flock import Flock, FlockStatus
 from flocktime.web.clocks import ClockRow, clock_rows, duration
 from flocktime.web.files import Response, refuse
 from flocktime.web.verdict import ENDED, judge
@@ -26,6 +26,8 @@ _SAMPLES: Final = 900
 _MAX_CLOCKS: Final = 50
 #: A clock that begins to follow the flock seems right for so many rounds, until others know that its OS clock is wrong.
 _UNCLEAR_ROUNDS: Final = 15
+#: Reporting a wrong OS clock takes up to this many rounds. Until then, the chart has a gap instead of showing the host as right.
+_REPORT_ROUNDS: Final = 30
 _ORDER: Final = {"wrong": 0, "differs": 1, "agrees": 2, "no vote": 3, "silent": 4}
 
 
@@ -39,6 +41,7 @@ class History:
         self._flock = flock
         self._samples: tuple[_Sample, ...] = ()
         self._far: dict[str, int] = {}  # the latest round in which a clock was far from the flock, by its key
+        self._os_far: dict[str, int] = {}  # the round since which an OS clock has been far from the others
         threading.Thread(target=_run, args=(ref(self),), name="flocktime-history", daemon=True).start()
 
     def respond(self, query: str = "", **more: object) -> Response:
@@ -84,12 +87,21 @@ class History:
         rows = _first(clock_rows(status))
         far = {row.key: status.round for row in rows if row.state in ("wrong", "differs")}
         self._far = {key: at for key, at in (self._far | far).items() if status.round - at < _UNCLEAR_ROUNDS}
-        unclear = self._far.keys() - far.keys()
+        self._os_far = {key: self._os_far.get(key, status.round) for key in _far_os_clocks(status)}
+        suspected = {key for key, since in self._os_far.items() if status.round - since < _REPORT_ROUNDS}
+        unclear = (self._far.keys() | suspected) - far.keys()
         offsets = {row.key: None if row.key in unclear else _rounded(row.offset_us) for row in rows}
         values = tuple(each for row in rows for each in (offsets[row.key], _rounded(row.error_us)))
         sample = _Sample(_now_ms(), tuple(row.key for row in rows), values)
         self._samples = (*self._samples[1 - _SAMPLES :], sample)  # a new tuple, because other threads read this one
         return True
+
+
+def _far_os_clocks(status: FlockStatus) -> list[str]:
+    """Return the keys of the members whose OS clock is far enough from the others to be reported."""
+    clocks = {"": status.os_offset_us} | {peer.name: peer.os_clock_us for peer in status.peers}
+    limit_us = 2 * status.max_drift_us
+    return [key for key, os_us in clocks.items() if os_us is not None and abs(os_us - status._os_median_us) > limit_us]
 
 
 def _run(history: ref[History]) -> None:
