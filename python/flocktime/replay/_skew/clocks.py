@@ -64,7 +64,7 @@ def _candidates(segments: list[Segment], ns: float) -> list[int]:
     at_ns = round(ns)
     near = []
     for segment in segments:
-        by_ns = segment.at(at_ns)
+        by_ns = segment.at_true(at_ns)
         if segment.distance_ns(at_ns - by_ns) <= fits.CLUSTER_NS:
             near.append(by_ns)
     return near or [fits.correction(segments, ns)]

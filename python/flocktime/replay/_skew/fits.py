@@ -89,6 +89,11 @@ class Segment(NamedTuple):
         """Return the nanoseconds to add to the recorded time ``time_ns``."""
         return self.by_ns + round(self.slope * (time_ns - self.since_ns)) if self.slope else self.by_ns
 
+    def at_true(self, true_ns: int) -> int:
+        """Return the correction of the time that the clock recorded at the true time ``true_ns``."""
+        elapsed_ns = true_ns - self.by_ns - self.since_ns
+        return self.by_ns + round(self.slope / (1 + self.slope) * elapsed_ns) if self.slope else self.by_ns
+
     def distance_ns(self, time_ns: int) -> int:
         """Return how far a recorded time lies outside this segment, or 0 if it lies inside."""
         return max(self.since_ns - time_ns, time_ns - self.until_ns, 0)
@@ -445,9 +450,10 @@ def uncertainty(segment: Segment) -> float:
 
 
 def correction(segments: Iterable[Segment], ns: float) -> int:
-    """Return a clock's correction at the true time ``ns``. The result is approximate if the clock drifts."""
-    nearest = min(segments, key=lambda segment: segment.distance_ns(round(ns) - segment.by_ns), default=None)
-    return nearest.at(round(ns)) if nearest else 0
+    """Return a clock's correction at the true time ``ns``."""
+    true_ns = round(ns)
+    nearest = min(segments, key=lambda segment: segment.distance_ns(true_ns - segment.at_true(true_ns)), default=None)
+    return nearest.at_true(true_ns) if nearest else 0
 
 
 def is_probable(segments: Sequence[Segment], incoming: Sequence[Call], outgoing: Sequence[Call]) -> bool:

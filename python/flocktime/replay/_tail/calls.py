@@ -17,6 +17,9 @@ from flocktime.replay.spans import Span, SpanKey, distinct_reports
 
 UNNAMED: Final = "(unnamed)"
 _NO_NAMESPACE: Final = "(none)"
+#: A call *outlives* its request if it ends more than this after the request's ``SERVER`` span. The margin allows for tracers that
+#: round to milliseconds. The compiled core has the same constant.
+OUTLIVES_US: Final = 2_000
 
 
 class Call(NamedTuple):
@@ -26,9 +29,15 @@ class Call(NamedTuple):
     service: str
     start_us: int
     end_us: int
-    #: The calls that ``service`` made while handling this call. They form a request, so the same list object also appears in
-    #: the result of ``calls_by_request``, unless the list is empty.
-    inner: list[Call]
+    #: The requests that this call caused, and that made calls themselves. A retry causes several. The same list objects also
+    #: appear in the result of ``calls_by_request``.
+    inner: Sequence[list[Call]]
+    #: If the call outlives its request, the time at which the span of that request ended.
+    answered_us: int | None
+
+    def is_after_answer(self) -> bool:
+        """Whether the call began when its request was over. A call that began earlier may feed a streamed response."""
+        return self.answered_us is not None and self.start_us >= self.answered_us - OUTLIVES_US
 
 
 class ServiceNames:
@@ -63,18 +72,25 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
     clients = [span for span in spans if span.kind == "CLIENT"]
     called = _called(spans, {span.key for span in clients})
     placed = _outermost(clients, _Requests(spans), called)
+    ends_us = {(*span.key, span.service): span.end_us for span in spans if span.kind == "SERVER" and span.end_us}
+    causes = _Causes(spans, [span for span, _ in placed])
     found: dict[_Place, list[Call]] = defaultdict(list)
+    inner: dict[SpanKey | None, list[list[Call]]] = defaultdict(list)
     for span, request in placed:
         if span.start_us is None or span.end_us is None or span.end_us < span.start_us:
             # Skip a partial report of a span, a call that has not ended, or a call during which the clock was set back.
             continue
         answer = called.get(span.key)
         service = (answer and answer[2]) or span.called or UNNAMED
-        inner = found[answer] if answer else []
-        found[request].append(Call(span.service or UNNAMED, service, span.start_us, span.end_us, inner))
+        if request not in found:
+            inner[causes.of(span)].append(found[request])
+        end_us = ends_us.get(request, span.end_us)
+        answered_us = end_us if span.end_us > end_us + OUTLIVES_US else None
+        call = Call(span.service or UNNAMED, service, span.start_us, span.end_us, inner[span.key], answered_us)
+        found[request].append(call)
     for calls in found.values():
         calls.sort(key=lambda call: call.start_us)
-    return [calls for calls in found.values() if calls]
+    return list(found.values())
 
 
 def _outermost(
@@ -134,6 +150,27 @@ class _Requests:
         return trace, top, service
 
 
+class _Causes:
+    """Finds the call that caused a span. The search passes through attempts and proxies, but ends at a message."""
+
+    def __init__(self, spans: Sequence[Span], calls: Sequence[Span]) -> None:
+        # In Zipkin, a server can share its client's span without knowing the parent of that span.
+        self._parents = {
+            span.key: span.parent for span in spans if span.parent and span.kind not in ("PRODUCER", "CONSUMER")
+        }
+        self._known: dict[SpanKey, SpanKey | None] = {span.key: span.key for span in calls}
+
+    def of(self, span: Span) -> SpanKey | None:
+        key, passed = (span.trace, span.parent), []
+        while key not in self._known and key in self._parents:
+            passed.append(key)
+            self._known[key] = None  # This ends the loop if the parents form a cycle.
+            key = span.trace, self._parents[key]
+        cause = self._known.get(key)
+        self._known.update(dict.fromkeys(passed, cause))
+        return None if cause == span.key else cause
+
+
 def calls_in_lines(
     paths: Sequence[FilePath], on_read: OnRead | None = None, names: ServiceNames | None = None
 ) -> tuple[list[list[Call]], list[str]]:
@@ -177,13 +214,13 @@ class _CallLines(Lines):
             span.service, span.called = names[int(span.service)], names[int(span.called)]
         self.odd += calls_by_request(distinct_reports(spans))
 
-    def calls(self, found: Iterable[tuple[int, int, int, int, int, int | None]]) -> None:
+    def calls(self, found: Iterable[tuple[int, int, int, int, int, list[int], int | None]]) -> None:
         """Add the calls that the compiled core has found.
 
         Each tuple contains the start, the end, and the numbers that identify the caller, the called service, the calling request
-        and the answering request.
+        and the caused requests. Its last element is ``Call.answered_us``.
         """
         names = [name or UNNAMED for name in self.names]
-        for start_us, end_us, caller, service, request, answer in found:
-            inner = [] if answer is None else self.requests[answer]
-            self.requests[request].append(Call(names[caller], names[service], start_us, end_us, inner))
+        for start_us, end_us, caller, service, request, caused, answered_us in found:
+            inner = [self.requests[each] for each in caused] if caused else ()
+            self.requests[request].append(Call(names[caller], names[service], start_us, end_us, inner, answered_us))

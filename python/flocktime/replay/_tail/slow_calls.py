@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+from collections import Counter
 from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
@@ -21,13 +22,22 @@ HIDDEN: Final = 0.1
 #: ``ENOUGH`` groups of calls, because fewer groups can give a low ratio by chance.
 TOGETHER: Final = 0.5
 ENOUGH: Final = 100
+#: The notes about calls that outlive their request. Spans do not show whether anybody waits for such a call.
+_AFTER_ANSWER: Final = (
+    "began as or after their request ended. They have no cost here, which is wrong if the response is streamed"
+)
+_UNFINISHED: Final = (
+    "were still running when their request ended. They count in full, which is wrong if nobody waits for them"
+)
+#: The number of callers and services that such a note names.
+_MAX_NAMED: Final = 3
 
 
 class CallCost(NamedTuple):
     """Latency statistics for the calls from one service to another. Times are in microseconds.
 
     The cost assumes that each call had to wait for all calls of its request that ended before it started. If that is
-    not true, the real cost may be higher.
+    not true, the real cost may be higher. A call that begins after its request has ended has no cost.
 
     Attributes:
         caller: The name of the calling service.
@@ -82,7 +92,7 @@ class SlowCalls:
     Attributes:
         calls: One row per caller and service. The callers that wait longest come first, each with its rows sorted by cost.
         costs_most: The service whose slow calls delay external requests most, or ``None`` if they are not delayed.
-        notes: Messages about parts of the input that were ignored.
+        notes: Messages about parts of the input that were ignored, and about calls that end after their request.
         errors: One error for each file that could not be read. The other files were still analysed.
     """
 
@@ -137,18 +147,30 @@ def slow_calls(paths: Sequence[FilePath], *, limits: Limits | None = None, on_re
 def evaluated(requests: list[list[Call]], names: ServiceNames, notes: list[str], errors: list[LogError]) -> SlowCalls:
     """Compute the ``SlowCalls`` result from the calls of each request."""
     found = costs(requests)
+    outliving = [call for calls in requests for call in calls if call.answered_us is not None]
+    late = Counter((call.caller, call.service) for call in outliving if call.is_after_answer())
+    unfinished = Counter((call.caller, call.service) for call in outliving) - late
     rows = [
-        _row(caller, service, names)
+        _row(caller, service, names, is_late=(caller.name, service.name) in late)
         for caller in sorted(found.callers, key=lambda caller: -caller.waited_us)
         for service in sorted(caller.services.values(), key=lambda service: -service.cost_us)
     ]
+    notes = [*notes, *_note(late, _AFTER_ANSWER, names), *_note(unfinished, _UNFINISHED, names)]
     return SlowCalls(rows, _costliest(found, names), notes, errors)
 
 
-def _row(caller: Caller, service: Service, names: ServiceNames) -> CallCost:
+def _note(counts: Counter[tuple[str, str]], text: str, names: ServiceNames) -> list[str]:
+    """Return a note about calls, which are counted by caller and service, or an empty list if there are none."""
+    pairs = sorted(counts, key=lambda pair: (-counts[pair], pair))
+    named = ", ".join(" to ".join(map(names.shown, pair)) for pair in pairs[:_MAX_NAMED])
+    more = f" and {len(pairs) - _MAX_NAMED} more" if len(pairs) > _MAX_NAMED else ""
+    return [f"{counts.total()} call(s) from {named}{more} {text}"] if pairs else []
+
+
+def _row(caller: Caller, service: Service, names: ServiceNames, *, is_late: bool) -> CallCost:
     measured_us, expected_us = service.mean_slowest_us(), service.expected_slowest_us()
     remark = ""
-    if service.cost_us < HIDDEN * service.cost_alone_us:
+    if service.cost_us < HIDDEN * service.cost_alone_us and not is_late:
         remark = "hidden"
     elif measured_us < TOGETHER * expected_us and service.at_once.total() >= ENOUGH:
         remark = "slow together"

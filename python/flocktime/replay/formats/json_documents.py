@@ -30,6 +30,8 @@ LINE: Final = "{"
 
 #: The text between two documents. It includes commas and brackets, because the documents may be elements of a list.
 _SPACE: Final = re.compile(r"[ \t\r\n,\]]*")
+#: What remains of a literal, a number or a ``\u`` escape if the text ends within it, from the position of the decoding error.
+_UNFINISHED: Final = re.compile(r"(?:t|tru?|fa?|fals?|n|nul?|[-.]|[eE][-+]?|u[0-9a-fA-F]{0,4})\s*\Z")
 _LINE_END: Final = re.compile(r"\n")
 _BLANK: Final = re.compile(r"[ \t\r]*")
 #: The beginning of a list of objects.
@@ -169,7 +171,7 @@ class JsonText:
         """Yield the remaining documents.
 
         If a list of objects is truncated, or malformed after its first line, its elements are normally read as separate
-        documents. This recovery can fail if the text ends in the middle of a literal such as ``true``.
+        documents.
         """
         is_in_list = False
         cut = 0
@@ -284,7 +286,7 @@ class JsonText:
 
     def _invalid(self, reason: str, at: int) -> InvalidJson:
         line = self.line + self._text.count("\n", self._at, at)
-        end = _SPACE.match(self._text, at)
+        end = _UNFINISHED.match(self._text, at) or _SPACE.match(self._text, at)
         if (end and end.end() == len(self._text)) or reason.startswith("Unterminated"):
             error = InvalidJson("invalid JSON: the file ends in the middle of a document", line)
             error.is_cut = True
