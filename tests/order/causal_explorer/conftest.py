@@ -1,3 +1,5 @@
+"""Keeps the output of the explorer readable."""
+
 import logging
 
 import pytest
