@@ -1,8 +1,16 @@
-"""Keeps the output of the explorer readable."""
+"""Runs the explorer on one backend, and keeps its output readable."""
 
 import logging
 
 import pytest
+
+from flocktime import BACKEND
+
+
+@pytest.fixture(autouse=True)
+def _one_backend():
+    if BACKEND == "pure":
+        pytest.skip("the same Python code runs on both backends")
 
 
 @pytest.fixture(autouse=True)
