@@ -8,10 +8,14 @@ from typing import Any, cast
 
 import pytest
 
-from flocktime.flock import Flock, FlockStatus
+from flocktime.flock import Flock, FlockStatus, ReferenceStatus
 from flocktime.web import history as module
 from flocktime.web.history import History
-from tests.cli.statuses import FULL, PEER
+from tests.cli.statuses import ALONE, FULL, PEER
+
+HOUR_US = 3.6e9
+RIGHT = replace(PEER, verdict="good", offset_us=0.0, os_offset_us=None, os_clock_us=0.0)
+JOINED = replace(ALONE, state="synchronised", steering=True, voters=3, offset_us=0.0, os_offset_us=0.0, peers=(RIGHT,))
 
 
 class Watched:
@@ -96,3 +100,59 @@ def test_the_whole_status() -> None:
     """Without a query, the answer is the status of the flock, with further values of the server."""
     history = History(cast(Flock, Watched(FULL)))
     assert json.loads(history.respond(feed=True).body) == json.loads(json.dumps(FULL.as_dict())) | {"feed": True}
+
+
+def chart_line(key, statuses):
+    """Return the offsets that a browser receives for one clock, given the status of each round."""
+    flock = Watched(ALONE)
+    history = History(flock)
+    for number, status in enumerate(statuses):
+        flock.now = replace(status, round=number)
+        history._sample()
+    runs = answer(history, "after=0")["history"]
+    return [row[1 + 2 * run["keys"].index(key)] for run in runs for row in run["rows"]]
+
+
+@pytest.mark.parametrize("os_us", [-HOUR_US, 3 * JOINED.max_drift_us])
+def test_a_peer_that_was_always_wrong_does_not_jump(os_us):
+    """A peer follows the flock from the first sample. Its line starts only when its OS clock is reported."""
+    peer = replace(RIGHT, os_clock_us=os_us)
+    unreported = replace(JOINED, peers=(peer,))
+    reported = replace(JOINED, peers=(replace(peer, verdict="wrong", os_offset_us=os_us),))
+    assert chart_line(PEER.name, [unreported] * 20 + [reported]) == [None] * 20 + [os_us]
+
+
+@pytest.mark.parametrize("rounds_alone", [1, 40])
+@pytest.mark.parametrize("os_us", [-HOUR_US, 1.5 * JOINED.max_drift_us])
+def test_a_member_that_was_always_wrong_does_not_jump_on_its_own_page(os_us, rounds_alone):
+    """The member is not drawn at 0 before it hears the flock, or before it reports its OS clock."""
+    unreported = replace(JOINED, os_offset_us=os_us)
+    reported = replace(unreported, suspects_itself=True)
+    assert chart_line("", [ALONE] * rounds_alone + [unreported, reported]) == [None] * rounds_alone + [None, os_us]
+
+
+def test_the_gap_ends_without_a_report():
+    """Without a majority of OS clocks, no OS clock is reported. The hosts still get their lines."""
+    status = replace(JOINED, peers=(replace(RIGHT, os_clock_us=HOUR_US),))
+    assert chart_line(PEER.name, [status] * 31) == [None] * 30 + [0.0]
+
+
+def test_the_gap_ends_without_a_vote():
+    """Monitors never vote, so their chart eventually shows the distances from this member's clock."""
+    status = replace(ALONE, state="monitoring", peers=(replace(RIGHT, verdict="listening", offset_us=HOUR_US),))
+    assert chart_line(PEER.name, [status] * 31) == [None] * 30 + [HOUR_US]
+
+
+def test_a_wrong_member_draws_its_right_peers():
+    """The peers' OS clocks are far from this member's clock, but not from the flock, so their lines have no gap."""
+    peer = replace(RIGHT, offset_us=-HOUR_US, os_clock_us=-HOUR_US)
+    status = replace(JOINED, state="degraded", offset_us=-HOUR_US, peers=(peer,))
+    assert chart_line(PEER.name, [status]) == [0.0]
+
+
+@pytest.mark.parametrize("os_us", [0.0, HOUR_US])
+def test_an_os_clock_that_will_not_be_reported_has_no_gap(os_us):
+    """If the flock is far from most OS clocks, an OS clock may agree with either time."""
+    reference = ReferenceStatus("absent", HOUR_US, clocks=4, agreeing=3, confirming=0)
+    status = replace(JOINED, reference=reference, peers=(replace(RIGHT, os_clock_us=os_us),))
+    assert chart_line(PEER.name, [status]) == [0.0]

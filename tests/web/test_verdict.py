@@ -205,3 +205,28 @@ def test_a_flock_that_is_far_from_its_reference(anchors: Any, distance_us: float
     found = verdict(TOGETHER, peer, peer, peer, os_offset_us=distance_us, reference_us=distance_us, reference=reference)
     assert (found.tone, "".join(found.title)) == ("wrong", title)
     assert found.remedy.endswith("run flocktime move.")
+
+
+@pytest.mark.parametrize("page", [None, "/run/flocktime/page"])
+def test_timestamps_in_the_future_are_the_headline(page):
+    """The page does not look healthy, although all clocks agree. A host page changes the remedy."""
+    found = verdict(TOGETHER, GOOD, GOOD, timestamps_ahead_us=HOUR_US, page=page)
+    assert (found.tone, "".join(found.title)) == ("wrong", "The timestamps of gateway are 1 h in the future.")
+    assert found.remedy.startswith("Other hosts may reject them")
+    assert ("a restart does not help" in found.remedy) == (page is not None)
+    assert found.warnings == ()
+
+
+@pytest.mark.parametrize(("state", "peer"), [("alone", SILENT), ("joining", NEW), ("synchronised", WRONG_OS)])
+def test_timestamps_in_the_future_hide_no_other_problem(state, peer):
+    """The headline stays, the tone calls for action, and a warning describes the timestamps."""
+    found = verdict(TOGETHER, peer, state=state, timestamps_ahead_us=HOUR_US)
+    assert (found.tone, found.title) == ("wrong", verdict(TOGETHER, peer, state=state).title)
+    assert any(text.startswith("timestamps are 3,600.000 s ahead") for text in found.warnings)
+
+
+def test_a_small_lead_is_only_a_warning():
+    """Real time catches up with a lead of five seconds before an operator could act."""
+    found = verdict(TOGETHER, GOOD, GOOD, timestamps_ahead_us=5_000_000)
+    assert found.tone == "good"
+    assert found.warnings[0].startswith("timestamps are 5")

@@ -28,6 +28,8 @@ _MAX_CLOCKS: Final = 50
 _UNCLEAR_ROUNDS: Final = 15
 #: Reporting a wrong OS clock takes up to this many rounds. Until then, the chart has a gap instead of showing the host as right.
 _REPORT_ROUNDS: Final = 30
+#: If no peer votes after this many rounds, as among monitors, the chart compares the clocks with this member's clock.
+_VOTE_ROUNDS: Final = 30
 _ORDER: Final = {"wrong": 0, "differs": 1, "agrees": 2, "no vote": 3, "silent": 4}
 
 
@@ -90,6 +92,8 @@ class History:
         self._os_far = {key: self._os_far.get(key, status.round) for key in _far_os_clocks(status)}
         suspected = {key for key, since in self._os_far.items() if status.round - since < _REPORT_ROUNDS}
         unclear = (self._far.keys() | suspected) - far.keys()
+        if _awaits_flock_time(status):
+            unclear = {row.key for row in rows}
         offsets = {row.key: None if row.key in unclear else _rounded(row.offset_us) for row in rows}
         values = tuple(each for row in rows for each in (offsets[row.key], _rounded(row.error_us)))
         sample = _Sample(_now_ms(), tuple(row.key for row in rows), values)
@@ -97,11 +101,29 @@ class History:
         return True
 
 
+def _awaits_flock_time(status: FlockStatus) -> bool:
+    """Whether the chart should wait for a vote. Until then, this member's clock would be drawn at 0, however wrong it is."""
+    if status.offset_us is not None:
+        return False
+    is_alone = all(peer.offset_us is None for peer in status.peers)
+    return is_alone or status.round < _VOTE_ROUNDS
+
+
 def _far_os_clocks(status: FlockStatus) -> list[str]:
     """Return the keys of the members whose OS clock is far enough from the others to be reported."""
-    clocks = {"": status.os_offset_us} | {peer.name: peer.os_clock_us for peer in status.peers}
-    limit_us = 2 * status.max_drift_us
-    return [key for key, os_us in clocks.items() if os_us is not None and abs(os_us - status._os_median_us) > limit_us]
+    # A member reports its own OS clock beyond the drift limit, and a peer's OS clock beyond twice that limit.
+    keys = [peer.name for peer in status.peers if _is_far(status, peer.os_clock_us, 2 * status.max_drift_us)]
+    if _is_far(status, status.os_offset_us, status.max_drift_us):
+        keys.append("")
+    return keys
+
+
+def _is_far(status: FlockStatus, os_us: float | None, limit_us: float) -> bool:
+    """Whether an OS clock is far from both the flock and most OS clocks. ``os_us`` is relative to this member's clock."""
+    if os_us is None:
+        return False
+    from_flock_us = os_us - (status.offset_us or 0.0)
+    return abs(from_flock_us) > limit_us and abs(from_flock_us - status._os_median_us) > limit_us
 
 
 def _run(history: ref[History]) -> None:

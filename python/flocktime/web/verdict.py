@@ -8,7 +8,7 @@ from typing import Final, Literal
 
 from flocktime._common.errors import clean
 from flocktime.flock._split import Split, find_split, has_left_os_clock
-from flocktime.flock.problems import distance_text, problems, split_remedy
+from flocktime.flock.problems import distance_text, is_stuck, problems, split_remedy
 from flocktime.flock.status import FlockStatus
 from flocktime.web.clocks import ClockRow, duration, lacks_votes
 
@@ -69,8 +69,12 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
         verdict = Verdict("unknown", ("The clocks are being compared.", "", ""), reason)
     elif "reference" in found:
         verdict = _far_from_reference(status, rows, found.pop("reference"))
+    elif is_stuck(status):
+        verdict = _stuck(status, rows[0], found.pop("stuck"))
     else:
         verdict = _good(rows)
+    if is_stuck(status):  # An operator has to act, even if the headline is about another problem.
+        verdict = replace(verdict, tone="wrong")
     said = ("suspects itself", ("wrong", tuple(suspect.name for suspect in status.wrong))) if wrong else ()
     return replace(verdict, warnings=tuple(text for key, text in found.items() if key not in said))
 
@@ -124,6 +128,13 @@ def _far_from_reference(status: FlockStatus, rows: Sequence[ClockRow], problem: 
     title = f"The whole flock is {duration(distance_us)} {side}."
     reason = f"Its members agree with each other. {_closeness(rows)}"
     return Verdict("wrong", (title, "", ""), reason, f"{problem.removeprefix(f'{distance_text(status)}. ')}.")
+
+
+def _stuck(status: FlockStatus, own: ClockRow, problem: str) -> Verdict:
+    title = ("The timestamps of ", own.name, f" are {duration(status.timestamps_ahead_us)} in the future.")
+    reason = "Its clock agrees with the flock now, but was ahead before, or accepted timestamps from the future."
+    _, _, advice = problem.partition(". ")  # The first sentence would repeat the title and the reason.
+    return Verdict("wrong", title, reason, f"{advice}.")
 
 
 def _undecided(rows: Sequence[ClockRow]) -> Verdict:
