@@ -14,6 +14,7 @@ from flocktime.stream.redis import Writer, results_async
 from tests.addresses import free_port
 from tests.redis_streams.collecting import PATIENCE_S, RUNNING_COUNT, fill
 from tests.redis_streams.server import connect
+from tests.stream.results import DeadLetters
 from tests.waiting import until
 
 
@@ -82,6 +83,15 @@ def test_asyncio_filters_entries_and_awaits_asides(server, client):
     asynchronous = redis.asyncio.Redis.from_url(server.url)
     assert asyncio.run(count_to(1, asynchronous, aside=aside, where=lambda event: event["wanted"])) == [1]
     assert reasons == ["bad"]
+
+
+def test_an_empty_store_receives_asides(server, client):
+    """A callable is used even if it is falsy."""
+    store = DeadLetters()
+    client.xadd("events", {"json": "{"})
+    fill(client, 1)
+    assert asyncio.run(count_to(1, redis.asyncio.Redis.from_url(server.url), aside=store)) == [1]
+    assert store == ["bad"]
 
 
 def test_asyncio_retries_after_lost_replies(client, proxy):

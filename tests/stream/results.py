@@ -34,3 +34,10 @@ def folded(fold: Any, values: list[Any]) -> tuple[Any, int]:
 async def awaited(feed):
     for item in feed:
         yield item
+
+
+class DeadLetters(list):
+    """An ``aside`` function that stores the reasons. Like any collection, it is falsy while it is empty."""
+
+    def __call__(self, aside):
+        self.append(aside.reason)

@@ -14,6 +14,7 @@ import flocktime.stream as fs
 from flocktime.stream.kafka import Partition, RecordsDeleted
 from tests.stream.kafka_cluster import START_MS, answered, failed, item
 from tests.stream.kafka_collector import MINUTES, both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401
+from tests.stream.results import DeadLetters
 
 
 def replace_once(cluster, name, replacement):
@@ -99,6 +100,14 @@ def test_a_wrong_decoder_is_logged_in_a_busy_partition(cluster, collector, count
     cluster.logs[0] = [item(0, offset, START_MS, b"not JSON") for offset in range(count)]
     collector.run(seconds=0.5, aside=id)
     assert ("no record of topic could be used so far, so no position is committed" in caplog.text) == is_logged
+
+
+def test_an_empty_store_receives_asides(cluster, collector):
+    """A callable is used even if it is falsy."""
+    store = DeadLetters()
+    cluster.logs[0].append(item(0, 0, START_MS, b"not JSON"))
+    collector.run(aside=store)
+    assert store == ["bad"]
 
 
 # Offsets that other versions have committed.

@@ -170,3 +170,39 @@ def test_flock_headers_may_not_have_lone_surrogates() -> None:
                 call("\udfff")
         with pytest.raises(ValueError, match="to must be valid Unicode text"):
             flock.header("\udfff")
+
+
+@pytest.mark.parametrize(
+    ("anchor", "bound_ns", "warnings"),
+    [
+        (0, 0, ["anchor=0 trusts this OS clock as exact UTC. To distrust it, pass False"]),
+        (1, 10**9, ["anchor=1 is an error bound of 1 s, which is too wide. For an anchor, pass True"]),
+        (0.0, 0, []),
+        (timedelta(0), 0, []),
+        (0.99, 990_000_000, []),
+        (True, 1_000_000, []),
+        (False, -1, []),
+        (None, None, []),
+    ],
+)
+def test_an_anchor_that_looks_like_a_flag_is_logged(anchor, bound_ns, warnings, caplog):
+    """0 and 1 remain error bounds, but cause a warning, because they do the opposite of ``False`` and ``True``."""
+    assert anchor_ns(anchor) == bound_ns
+    assert [text for text in caplog.messages if text.startswith("anchor=")] == warnings
+
+
+@pytest.mark.parametrize("value", ["false", "true", "1", "", None])
+def test_a_flag_that_was_not_converted_is_logged(value, caplog):
+    """Text and ``None`` keep their truth value, and a warning states that value."""
+    with Flock(HERE, steer=value, auto_step=value) as flock:
+        assert flock._steer is bool(value)
+    for name in ("steer", "auto_step"):
+        assert caplog.messages.count(f"{name}={value!r} counts as {bool(value)}. Pass True or False") == 1
+
+
+@pytest.mark.parametrize("value", [0, 1, False, True])
+def test_a_flag_may_be_a_number(value, caplog):
+    """0 and 1 work like ``False`` and ``True``, without a warning."""
+    with Flock(HERE, steer=value, auto_step=value) as flock:
+        assert flock._steer is bool(value)
+    assert "counts as" not in caplog.text
