@@ -13,7 +13,7 @@ from tools.manual.reference import DOCS
 ROOT = DOCS.parent
 PICTURES = {".png", ".svg"}
 #: How to highlight a source file, by its suffix. Other files are shown as plain text.
-LANGUAGES = {".py": "python", ".rs": "rust", ".service": "ini", ".ts": "typescript", ".yaml": "yaml"}
+LANGUAGES = {".py": "python", ".rs": "rust", ".service": "ini", ".ts": "typescript", ".yaml": "yaml", ".yml": "yaml"}
 #: A link or a picture, or else a name in backticks.
 MARKUP = re.compile(r"\[(?P<text>[^\]]*)\]\((?P<file>[^)#]*)(?P<anchor>#[^)]*)?\)|`(?P<code>[^`\n]+)`")
 #: Fenced blocks and headings stay as they are.
