@@ -37,6 +37,9 @@ RUN_BLOCK: Final = """SELECT WHERE set_config('flocktime.rows', %s, true) IS NUL
     SET LOCAL enable_seqscan = off; SET LOCAL jit = off; SET LOCAL plan_cache_mode = force_generic_plan; DO %s"""
 _ITEMS: Final = "jsonb_array_elements(current_setting('flocktime.rows')::jsonb) AS item"
 
+#: A shortcut reads the table before it writes, so it first takes the lock that a write needs. Otherwise, it could wait for a
+#: migration while it holds a reader's lock. That can deadlock the migration, and lets it add a trigger after the check below.
+_LOCK_TABLE: Final = "LOCK TABLE {table} IN ROW EXCLUSIVE MODE"
 #: Whether the table allows a shortcut. Each block checks that anew, because a migration can change the table at any time.
 #:
 #: - Neither the table nor a partition may have a trigger. An ``AFTER`` trigger runs at the end of its statement, so it would
@@ -95,7 +98,8 @@ def _build_block(sql: str, shortcut: str | None, table: str, time_type: str) -> 
     code = _loop(sql, names, table)
     if shortcut is not None:
         is_plain = with_table(_IS_PLAIN_TABLE, table)
-        code = f"BEGIN IF {is_plain} THEN {_on_relation(shortcut, names, table, time_type)}; ELSE {code}; END IF; END"
+        choice = f"IF {is_plain} THEN {_on_relation(shortcut, names, table, time_type)}; ELSE {code}; END IF"
+        code = f"BEGIN {with_table(_LOCK_TABLE, table)}; {choice}; END"
     return _Block(f"#variable_conflict use_column\n{code}", itemgetter(*names))
 
 
