@@ -91,8 +91,11 @@ class Segment(NamedTuple):
 
     def at_true(self, true_ns: int) -> int:
         """Return the correction of the time that the clock recorded at the true time ``true_ns``."""
+        if not self.slope:
+            return self.by_ns
         elapsed_ns = true_ns - self.by_ns - self.since_ns
-        return self.by_ns + round(self.slope / (1 + self.slope) * elapsed_ns) if self.slope else self.by_ns
+        # The slope refers to recorded time. Each recorded nanosecond lasts 1 + slope true nanoseconds.
+        return self.by_ns + round(self.slope / (1 + self.slope) * elapsed_ns)
 
     def distance_ns(self, time_ns: int) -> int:
         """Return how far a recorded time lies outside this segment, or 0 if it lies inside."""

@@ -74,18 +74,20 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
     placed = _outermost(clients, _Requests(spans), called)
     ends_us = {(*span.key, span.service): span.end_us for span in spans if span.kind == "SERVER" and span.end_us}
     causes = _Causes(spans, [span for span, _ in placed])
-    found: dict[_Place, list[Call]] = defaultdict(list)
-    inner: dict[SpanKey | None, list[list[Call]]] = defaultdict(list)
+    found: dict[_Place, list[Call]] = {}
+    inner: dict[SpanKey, list[list[Call]]] = defaultdict(list)
     for span, request in placed:
         if span.start_us is None or span.end_us is None or span.end_us < span.start_us:
             # Skip a partial report of a span, a call that has not ended, or a call during which the clock was set back.
             continue
-        answer = called.get(span.key)
-        service = (answer and answer[2]) or span.called or UNNAMED
         if request not in found:
-            inner[causes.of(span)].append(found[request])
-        end_us = ends_us.get(request, span.end_us)
-        answered_us = end_us if span.end_us > end_us + OUTLIVES_US else None
+            found[request] = []
+            if cause := causes.of(span):
+                inner[cause].append(found[request])
+        answered_us = None
+        if request in ends_us and span.end_us > ends_us[request] + OUTLIVES_US:
+            answered_us = ends_us[request]
+        service = called.get(span.key) or span.called or UNNAMED
         call = Call(span.service or UNNAMED, service, span.start_us, span.end_us, inner[span.key], answered_us)
         found[request].append(call)
     for calls in found.values():
@@ -93,13 +95,11 @@ def calls_by_request(spans: Sequence[Span]) -> list[list[Call]]:
     return list(found.values())
 
 
-def _outermost(
-    clients: Sequence[Span], requests: _Requests, called: dict[SpanKey, _Place]
-) -> list[tuple[Span, _Place]]:
+def _outermost(clients: Sequence[Span], requests: _Requests, called: dict[SpanKey, str]) -> list[tuple[Span, _Place]]:
     """Return the calls that are not nested in another call of the same request, each with its request.
 
-    Also update ``called``, which maps calls to the server spans that handled them. If an outer call has no server span, it
-    inherits the server span of a nested call, such as a retry attempt.
+    Also update ``called``, which maps calls to the services that handled them. If an outer call has no server span, it
+    inherits the service of a nested call, such as a retry attempt.
     """
     outer = {(*span.key, span.service) for span in clients}
     placed = []
@@ -112,12 +112,12 @@ def _outermost(
     return placed
 
 
-def _called(spans: Sequence[Span], clients: set[SpanKey]) -> dict[SpanKey, _Place]:
-    """Map calls to the server spans that handled them. A server span either shares the client span's id, or is its child."""
-    called: dict[SpanKey, _Place] = {}
+def _called(spans: Sequence[Span], clients: set[SpanKey]) -> dict[SpanKey, str]:
+    """Map calls to the services that handled them. A server span either shares the client span's id, or is its child."""
+    called: dict[SpanKey, str] = {}
     for span in spans:
         if span.kind == "SERVER":
-            called.setdefault(span.key if span.key in clients else (span.trace, span.parent), (*span.key, span.service))
+            called.setdefault(span.key if span.key in clients else (span.trace, span.parent), span.service)
     return called
 
 
@@ -158,17 +158,21 @@ class _Causes:
         self._parents = {
             span.key: span.parent for span in spans if span.parent and span.kind not in ("PRODUCER", "CONSUMER")
         }
+        #: Maps each call to itself, and each span that a search has passed to the result of that search.
         self._known: dict[SpanKey, SpanKey | None] = {span.key: span.key for span in calls}
 
     def of(self, span: Span) -> SpanKey | None:
-        key, passed = (span.trace, span.parent), []
+        key = span.trace, span.parent
+        passed = []
         while key not in self._known and key in self._parents:
             passed.append(key)
             self._known[key] = None  # This ends the loop if the parents form a cycle.
             key = span.trace, self._parents[key]
         cause = self._known.get(key)
         self._known.update(dict.fromkeys(passed, cause))
-        return None if cause == span.key else cause
+        if cause == span.key:
+            return None  # The parents form a cycle.
+        return cause
 
 
 def calls_in_lines(
@@ -182,7 +186,7 @@ def calls_in_lines(
     lines = _CallLines(paths, on_read, names or ServiceNames())
     _, divided = read_calls(lines, len(paths))
     notes = [f"{divided} {DIVIDED}"] if divided else []
-    return [calls for calls in (*lines.requests.values(), *lines.odd) if calls], lines.notes() + notes
+    return [*lines.requests.values(), *lines.odd], lines.notes() + notes
 
 
 class _CallLines(Lines):
@@ -222,5 +226,6 @@ class _CallLines(Lines):
         """
         names = [name or UNNAMED for name in self.names]
         for start_us, end_us, caller, service, request, caused, answered_us in found:
+            # Most calls cause no further calls. They share the empty tuple, which saves memory.
             inner = [self.requests[each] for each in caused] if caused else ()
             self.requests[request].append(Call(names[caller], names[service], start_us, end_us, inner, answered_us))

@@ -151,7 +151,7 @@ def evaluated(requests: list[list[Call]], names: ServiceNames, notes: list[str],
     late = Counter((call.caller, call.service) for call in outliving if call.is_after_answer())
     unfinished = Counter((call.caller, call.service) for call in outliving) - late
     rows = [
-        _row(caller, service, names, is_late=(caller.name, service.name) in late)
+        _row(caller, service, names, has_late_calls=(caller.name, service.name) in late)
         for caller in sorted(found.callers, key=lambda caller: -caller.waited_us)
         for service in sorted(caller.services.values(), key=lambda service: -service.cost_us)
     ]
@@ -161,16 +161,20 @@ def evaluated(requests: list[list[Call]], names: ServiceNames, notes: list[str],
 
 def _note(counts: Counter[tuple[str, str]], text: str, names: ServiceNames) -> list[str]:
     """Return a note about calls, which are counted by caller and service, or an empty list if there are none."""
+    if not counts:
+        return []
     pairs = sorted(counts, key=lambda pair: (-counts[pair], pair))
-    named = ", ".join(" to ".join(map(names.shown, pair)) for pair in pairs[:_MAX_NAMED])
-    more = f" and {len(pairs) - _MAX_NAMED} more" if len(pairs) > _MAX_NAMED else ""
-    return [f"{counts.total()} call(s) from {named}{more} {text}"] if pairs else []
+    named = ", ".join(f"{names.shown(caller)} to {names.shown(service)}" for caller, service in pairs[:_MAX_NAMED])
+    if len(pairs) > _MAX_NAMED:
+        named += f" and {len(pairs) - _MAX_NAMED} more"
+    return [f"{counts.total()} call(s) from {named} {text}"]
 
 
-def _row(caller: Caller, service: Service, names: ServiceNames, *, is_late: bool) -> CallCost:
+def _row(caller: Caller, service: Service, names: ServiceNames, *, has_late_calls: bool) -> CallCost:
     measured_us, expected_us = service.mean_slowest_us(), service.expected_slowest_us()
     remark = ""
-    if service.cost_us < HIDDEN * service.cost_alone_us and not is_late:
+    # Calls after the response have no cost either, but not because a slower call hides them.
+    if service.cost_us < HIDDEN * service.cost_alone_us and not has_late_calls:
         remark = "hidden"
     elif measured_us < TOGETHER * expected_us and service.at_once.total() >= ENOUGH:
         remark = "slow together"
