@@ -1,0 +1,44 @@
+"""A level, or a file name that ``grep`` has added, can put a colon directly before a date."""
+
+import os
+from datetime import UTC, datetime, timedelta
+from pathlib import Path
+
+import pytest
+
+from tests.logs.samples import text_of
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "INFO:%m/%d/%Y %H:%M:%S started",
+        "syslog.1:%b %d %H:%M:%S web cron[7]: started",
+        "messages:812:%b %d %H:%M:%S web cron[7]: started",
+        "kubelet:I%m%d %H:%M:%S.000000 7 main.go:12] started",
+        "logs/catalina.out:%d-%b-%Y %H:%M:%S.000 INFO started",
+        "app.py:12 %b %d %H:%M:%S started",
+    ],
+)
+def test_a_date_after_a_colon_is_read(form, merge):
+    """Records of several days alternate with those of another log. A line number is not taken for a day."""
+    start = datetime(2025, 11, 20, 9, tzinfo=UTC)
+    lines = []
+    for step in range(6):
+        time = start + timedelta(hours=31 * step)
+        lines += [time.strftime(form), f"{time:%Y-%m-%dT%H:%M}:02Z other"]
+    Path("found").write_bytes(text_of(lines[::2]))
+    written_s = (start + timedelta(days=20)).timestamp()
+    os.utime("found", (written_s, written_s))
+    code, output, _ = merge("--no-prefix", "found", other=lines[1::2])
+    assert (code, output) == (0, text_of(lines))
+
+
+def test_a_labelled_date_stays_with_its_record(merge):
+    """A date after a label such as ``expires:`` is data, so it begins no record."""
+    records = []
+    for minute in range(10, 34):
+        records += [f"shop web-1 main worker 2026-11-20 09:{minute}:00 sold", f"2026-11-20 09:{minute}:02 other"]
+    records[10] += "\nexpires:11/25/2026 12:00:00 coupon"
+    code, output, _ = merge("--no-prefix", shop=records[::2], other=records[1::2])
+    assert (code, output) == (0, text_of(records))
