@@ -3,6 +3,7 @@
 A scrape maps each series of one target to its value. A minute is a list with one scrape of each target.
 """
 
+import http.client
 import json
 import re
 import shutil
@@ -66,3 +67,14 @@ def _input_series(minutes, job):
             name, _, label = series.removesuffix("}").partition("{")
             values = [f"{each[series]:.6f}" if series in each else "stale" for each in scrapes]
             yield {"series": f'{name}{{job="{job}",instance="host-{number}",{label}}}', "values": " ".join(values)}
+
+
+def get(address: tuple[str, int], path: str, **headers: str) -> str:
+    """Return the body of a successful HTTP request."""
+    connection = http.client.HTTPConnection(*address, timeout=LIMIT_S)
+    connection.request("GET", path, headers=headers)
+    response = connection.getresponse()
+    body = response.read().decode()
+    connection.close()
+    assert response.status == 200, body
+    return body
