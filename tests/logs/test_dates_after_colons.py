@@ -15,6 +15,10 @@ from tests.logs.samples import text_of
         "INFO:%m/%d/%Y %H:%M:%S started",
         "syslog.1:%b %d %H:%M:%S web cron[7]: started",
         "messages:812:%b %d %H:%M:%S web cron[7]: started",
+        "812:%b %d %H:%M:%S web cron[7]: started",
+        "getty@tty1.log:%b %d %H:%M:%S web cron[7]: started",
+        "a.log:%d %b %Y %H:%M:%S started",
+        "a.log:%b %d, %Y %H:%M:%S started",
         "kubelet:I%m%d %H:%M:%S.000000 7 main.go:12] started",
         "logs/catalina.out:%d-%b-%Y %H:%M:%S.000 INFO started",
         "app.py:12 %b %d %H:%M:%S started",
@@ -34,11 +38,12 @@ def test_a_date_after_a_colon_is_read(form, merge):
     assert (code, output) == (0, text_of(lines))
 
 
-def test_a_labelled_date_stays_with_its_record(merge):
+@pytest.mark.parametrize("label", ["expires", "cert.expires"])
+def test_a_labelled_date_stays_with_its_record(label, merge):
     """A date after a label such as ``expires:`` is data, so it begins no record."""
     records = []
     for minute in range(10, 34):
         records += [f"shop web-1 main worker 2026-11-20 09:{minute}:00 sold", f"2026-11-20 09:{minute}:02 other"]
-    records[10] += "\nexpires:11/25/2026 12:00:00 coupon"
+    records[10] += f"\n{label}:11/25/2026 12:00:00 coupon"
     code, output, _ = merge("--no-prefix", shop=records[::2], other=records[1::2])
     assert (code, output) == (0, text_of(records))
