@@ -43,7 +43,7 @@ class Database(Protocol):
     SELECT_TABLES: str
     #: A query that detects whether the result table was restored from a backup without its checkpoint. It returns one row with
     #: three values: the table's schema; an id that changes whenever the table is created again; and whether the table was
-    #: created after the checkpoint for ``:name`` and ``:partition`` was written.
+    #: created after the checkpoint for ``:name`` and ``:partition`` was written. For a view in PostgreSQL, it returns no row.
     SELECT_ORIGIN: str
     #: The statements that stop other transactions from creating ``flocktime_progress`` and ``flocktime_checkpoints``.
     LOCK_SHARED_TABLES: Sequence[Statement]

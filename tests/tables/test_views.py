@@ -1,0 +1,26 @@
+"""``follow`` cannot write to a view."""
+
+import sqlite3
+
+import pytest
+
+from tests.tables.storage import pane
+from tests.tables.test_bulk import claimed
+
+
+def test_the_error_names_the_view(database):
+    """The collector stores neither rows nor progress. In SQLite, the driver reports the cause at the first row."""
+    claimed(database, "results")
+    database.sql("CREATE VIEW report AS SELECT * FROM results")
+
+    def store_in_view():
+        progress = claimed(database, "report")
+        progress.pending.add(pane("a"))
+        progress.counts["records"] = 1
+        progress.commit()
+
+    expected = sqlite3.OperationalError if database.kind == "sqlite" else ValueError
+    with pytest.raises(expected, match=r"report .*is a view"):
+        store_in_view()
+    assert not database.rows()
+    assert not database.sql("SELECT 1 FROM flocktime_progress WHERE records > 0")
