@@ -1,4 +1,4 @@
-"""httpx and httpx2. Their transports are below the hooks, and below the log line about the response.
+"""httpx, httpx2 and httpxyz. Their transports are below the hooks, and below the log line about the response.
 
 The transport gets a copy of the request, because a redirect would copy the header to another server.
 """
