@@ -76,6 +76,18 @@ def bare(url, action="next", *lines):
     return report | {"now": Timestamp.from_hex(report["now"]), "is_stamped": b"\nflocktime:" in head.lower()}
 
 
+def exchange(url, timestamp, *lines):
+    """Send a timestamp to any application, unseen by ``instrument``. Returns the response's timestamp, or ``None``."""
+    request = ["GET / HTTP/1.0", "host: shop", f"flocktime: {timestamp.to_hex()}", *lines, "", ""]
+    with socket.create_connection(("127.0.0.1", urlsplit(url).port), 60) as connection:
+        connection.sendall("\r\n".join(request).encode())
+        response = connection.makefile().read()
+    for line in response.splitlines():
+        if line.startswith("flocktime:"):
+            return Timestamp.from_hex(line.split()[1])
+    return None
+
+
 def clock_beside(url, offset_s, **options):
     return Clock(source=ManualSource(start_us=bare(url)["now"].physical_us + int(offset_s * 1e6)), **options)
 

@@ -35,6 +35,7 @@ async def asgi_app(scope, receive, send):
 #: The arguments of Python for each server.
 SERVERS = {
     "gunicorn": ["-m", "gunicorn", "--bind", "fd://{fd}", "shop:wsgi_app"],
+    "gunicorn_asgi": ["-m", "gunicorn", "-k", "asgi", "--bind", "fd://{fd}", "shop:asgi_app"],
     "gevent": ["-m", "gunicorn", "-k", "gevent_pywsgi", "--bind", "fd://{fd}", "shop:wsgi_app"],
     "werkzeug": [
         "-c",
@@ -91,14 +92,14 @@ def test_an_unknown_framework_causes_one_warning(server, tmp_path) -> None:
     assert "FlocktimeMiddleware(app, flocktime.instrument(), private_only=True)" in warning
 
 
-@pytest.mark.parametrize("server", ["gunicorn", "uvicorn"])
+@pytest.mark.parametrize("server", ["gunicorn", "gunicorn_asgi", "uvicorn"])
 @pytest.mark.parametrize("addition", CONNECTED.values(), ids=CONNECTED)
 def test_a_connected_process_is_silent(server, addition, tmp_path) -> None:
     """An explicit integration merges the timestamps."""
     assert warnings_of(server, tmp_path, addition) == []
 
 
-@pytest.mark.parametrize("server", ["gunicorn", "uvicorn", "werkzeug"])
+@pytest.mark.parametrize("server", ["gunicorn", "gunicorn_asgi", "uvicorn", "werkzeug"])
 def test_health_checks_are_silent(server, tmp_path) -> None:
     """A request without a valid timestamp loses no order."""
     assert warnings_of(server, tmp_path, headers=["Accept: */*", "Flocktime: soon", "Accept: */*"]) == []

@@ -184,7 +184,8 @@ def tornado(_):
 def serve_asgi(app):
     import uvicorn
 
-    config = uvicorn.Config(app, log_config=None, lifespan="off", proxy_headers=False)
+    # The other parsers answer HTTP/1.0 with a chunked body, which ``clients.bare`` cannot read.
+    config = uvicorn.Config(app, http="h11", log_config=None, lifespan="off", proxy_headers=False)
     uvicorn.Server(config).run([socket.socket(fileno=int(sys.argv[1]))])
 
 
