@@ -112,6 +112,24 @@ def test_references_are_replaced(accounts, create_tables, base):
         assert tasks.objects.get(pk=2).sync_version > before.sync_version
 
 
+@each_engine
+@pytest.mark.parametrize(
+    "constraint", ["", ", FOREIGN KEY (account_id) REFERENCES orms_account (id) ON DELETE CASCADE"]
+)
+def test_an_unmanaged_child_is_deleted_only_if_its_table_has_the_constraint(accounts, create_tables, constraint):
+    """The model of a legacy table can declare a foreign key that the database does not have."""
+    meta = type("Meta", (), {"managed": False, "db_table": "legacy"})
+    key = models.ForeignKey(accounts, models.DB_CASCADE)
+    entries = define("Entry", models.Model, account=key, Meta=meta)
+    connection = connections[create_tables(accounts)]
+    with connection.cursor() as cursor:
+        cursor.execute(
+            f"CREATE TABLE legacy (id integer PRIMARY KEY, account_id {key.db_type(connection)}{constraint})"
+        )
+    entries.objects.create(pk=1, account=accounts.objects.create()).account.delete()
+    assert entries.objects.exists() == (constraint == "")
+
+
 def test_a_foreign_key_without_a_constraint_has_no_action(accounts, create_tables):
     """The child remains, as it does if its parent is not replicated."""
     entries = define("Entry", models.Model, account=models.ForeignKey(accounts, models.DB_CASCADE, db_constraint=False))
