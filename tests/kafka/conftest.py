@@ -51,7 +51,7 @@ def shared_broker(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
 
 @pytest.fixture
 def broker(request: pytest.FixtureRequest, tmp_path_factory: pytest.TempPathFactory) -> Iterator[Broker]:
-    """Apache Kafka with one broker. A test that kills it gets its own, so that no recovery depends on the topics of other tests."""
+    """Apache Kafka with one broker. A test that kills it gets its own, so that it need not recover the topics of others."""
     from tests.kafka.broker import started
 
     with ExitStack() as stack:

@@ -7,24 +7,13 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._table import postgresql_bulk
-from flocktime.stream._table.progress import Progress
-from flocktime.stream._table.statements import DEMOTED, PRIMARY_KEY, STOPGAP, columns
+from flocktime.stream._table.statements import DEMOTED, PRIMARY_KEY, STOPGAP
+from tests.tables.claiming import claimed, create
 from tests.tables.storage import START, pane
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
 KEYS = [None, 7, "7", 'line\nbreak "quoted" \\ {braces} %s :key $$', "né\0", ("a", 1), *"abcdefgh"]
-
-
-def create(database, name, time_type, options=""):
-    definition = ", ".join(f"{column} {kind}" for column, kind in columns(time_type, "jsonb").items())
-    database.sql(f"CREATE TABLE {name} ({definition}, PRIMARY KEY ({PRIMARY_KEY})) {options}")
-
-
-def claimed(database, name, unit=None):
-    progress = Progress(fs.Table(database.url, name, run="test")._store, fs.Stream(time="at", unit=unit), 0, bool)
-    progress.claim()
-    return progress
 
 
 def random_pane(rng, key, earlier, has_numbers):

@@ -7,9 +7,9 @@ import pytest
 
 from flocktime.stream._table.postgresql_bulk import MANY_ROWS
 from flocktime.stream._table.statements import columns
+from tests.tables.claiming import claimed, create
 from tests.tables.operating import migrate
 from tests.tables.storage import pane
-from tests.tables.test_bulk import claimed, create
 from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]

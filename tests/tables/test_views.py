@@ -4,8 +4,8 @@ import sqlite3
 
 import pytest
 
+from tests.tables.claiming import claimed
 from tests.tables.storage import pane
-from tests.tables.test_bulk import claimed
 
 
 def test_the_error_names_the_view(database):

@@ -1,6 +1,6 @@
 //! How many requests a member sends per round.
 
-use crate::cluster::{TestCluster, HOUR};
+use crate::cluster::{HOUR, TestCluster};
 
 /// A member that begins to suspect its OS clock just as it loses all peers returns to `fanout` requests per round.
 #[test]
