@@ -4,12 +4,12 @@ from __future__ import annotations
 
 import argparse
 import json
+import re
 import sys
 
 import pytest
 
 from flocktime import BACKEND
-from flocktime.cli._shared.console import MissingExtra
 from flocktime.cli.bench import command as bench
 from flocktime.cli.bench import timer
 from flocktime.cli.main import _parser
@@ -39,12 +39,13 @@ def test_json(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_table(capsys: pytest.CaptureFixture[str]) -> None:
     """Without ``--json`` there is a table with every operation, which fits 80 columns."""
-    pytest.importorskip("rich")
     assert bench.run(command(*SHORT)) == 0
     printed = capsys.readouterr().out
     for heading in (f"backend       {BACKEND}", *bench.OPERATIONS.values()):
         assert heading in printed
     assert "…" not in printed
+    table = printed[printed.index("Medians") :]
+    assert max(len(line) for line in table.splitlines()) <= 80
 
 
 @pytest.mark.parametrize("is_debug_build", [False, True])
@@ -57,11 +58,15 @@ def test_a_debug_build_is_named(is_debug_build, capsys, monkeypatch):
     assert ("without optimisation" in printed.err) == is_debug_build
 
 
-def test_missing_rich(monkeypatch: pytest.MonkeyPatch) -> None:
-    """Without rich, the error says what to install before anything is measured."""
-    monkeypatch.setitem(sys.modules, "rich", None)
-    with pytest.raises(MissingExtra, match=r"needs rich.*pip install rich$"):
-        bench.run(command(*SHORT))
+def test_rich_is_not_needed(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
+    """The plain wheel prints the table, even in a terminal, where rich would show a progress bar."""
+    submodules = [name for name in sys.modules if name.startswith("rich.")]
+    for name in ("rich", *submodules):
+        monkeypatch.setitem(sys.modules, name, None)
+    monkeypatch.setattr(sys.stderr, "isatty", lambda: True)
+    assert bench.run(command(*SHORT)) == 0
+    rows = re.findall(r"^  flocktime +[\d.]+ +[\d.]+ +[\d.]+-[\d.]+ +1\.00$", capsys.readouterr().out, re.MULTILINE)
+    assert len(rows) == len(bench.OPERATIONS)
 
 
 @pytest.mark.parametrize(
