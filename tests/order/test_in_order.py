@@ -221,6 +221,18 @@ def test_a_time_of_another_type_is_named() -> None:
             next(in_order([(time, "event")]))  # type: ignore[list-item]
 
 
+def test_the_time_in_a_wrong_watermark_is_named() -> None:
+    """The error shows what the watermark contains, and how to convert it."""
+    with pytest.raises(FeedFailed, match=r"got Watermark\(int\)\. Convert the time"):
+        next(in_order([Watermark(5)]))  # type: ignore[arg-type]
+
+
+def test_a_buffer_in_a_list_is_named() -> None:
+    """The error names the type with the right article."""
+    with pytest.raises(FeedFailed, match=r"got an EventBuffer\. To merge a list of feeds"):
+        next(in_order([EventBuffer(1)]))  # type: ignore[list-item]
+
+
 def test_a_full_feed_is_not_read() -> None:
     """While the caller takes nothing, each feed is read up to its share of ``max_items``."""
     clock, full = Clock(), threading.Event()

@@ -390,6 +390,10 @@ async def streams(buffer: EventBuffer, records: list[dict[str, int]]) -> None:
     fs.sum(5)  # type: ignore[arg-type]
 
 
+def flock_durations() -> None:
+    Flock(round=timedelta(seconds=1), resolve_every=timedelta(minutes=1))
+
+
 def live_page(flock: Flock, buffer: EventBuffer) -> None:
     feed = EventFeed(capacity=10, max_bytes=1 << 20)
     feed.publish(buffer.drain(), buffer.watermark)
