@@ -2,7 +2,7 @@
 
     python tools/release/build_pure_wheel.py DIRECTORY
 
-``CONTRIBUTING.md`` says what the wheel lacks. The build needs only pip, which fetches the build backend.
+``docs/installation.md`` says what the wheel lacks. The build needs only pip, which fetches the build backend.
 """
 
 import re
