@@ -13,7 +13,14 @@ from random import Random
 
 import pytest
 
-import flocktime
+try:
+    import flocktime
+except ModuleNotFoundError as error:
+    if error.name != "flocktime":
+        raise
+    # Here, pytest would print a traceback even for a UsageError.
+    sys.exit("ERROR: the tests need an installed flocktime: pip install -e '.[testing]'")
+
 from tests import quick
 from tests.campaigns.host_page import records
 from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
@@ -84,13 +91,13 @@ def pytest_collection() -> Generator[None, object, object]:
 
 def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
     """The quick tests run without the packages that the other test modules import."""
-    if config.getoption("--only") == "quick" and not quick.has_quick_tests(collection_path):
+    if quick.selection(config) == "quick" and quick.is_slow_path(collection_path):
         return True
     return None
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
-    if only := config.getoption("--only"):
+    if only := quick.selection(config):
         items[:] = [test for test in items if quick.is_quick(test) == (only == "quick")]
 
 
@@ -120,6 +127,13 @@ def _skipped_without_core() -> Generator[None, object, object]:
 
 def pytest_report_header(config: pytest.Config) -> str:
     return f"flocktime: {flocktime.BACKEND} backend, seed {_seed(config)}, process {os.getpid()}"
+
+
+def pytest_terminal_summary(terminalreporter: pytest.TerminalReporter, config: pytest.Config) -> None:
+    if quick.is_default(config):
+        terminalreporter.write_line(
+            "Only the quick tests were selected. 'pytest tests' adds the slow tests, and './check all' runs all checks."
+        )
 
 
 def _seed(config: pytest.Config) -> int:

@@ -1,0 +1,3 @@
+"""Fault campaigns, and the tests of their harnesses."""
+
+# pytest: slow

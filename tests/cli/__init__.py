@@ -1,0 +1,3 @@
+"""Tests of the ``flocktime`` command."""
+
+# pytest: slow

@@ -1,5 +1,7 @@
 """``follow`` continues from the databases that are recorded in ``progress_tables/``, and writes the same progress."""
 
+# pytest: slow
+
 import json
 import pickle
 import re

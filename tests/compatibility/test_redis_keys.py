@@ -1,5 +1,7 @@
 """The current version reads the keys that are recorded in ``redis_keys/``, and writes the same keys."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

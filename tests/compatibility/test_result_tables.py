@@ -1,5 +1,7 @@
 """The current version continues the tables that are recorded in ``result_tables/``, and writes the same rows."""
 
+# pytest: slow
+
 from datetime import timedelta
 from decimal import Decimal
 from uuid import UUID

@@ -1,5 +1,7 @@
 """The unit files and manifests of ``examples/deployment`` and ``docs/operations/deployment.md`` are valid and consistent."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import argparse

@@ -14,6 +14,8 @@ Of ``console`` blocks only the commands that begin with ``$ flocktime`` run, wit
 not run. Peers at fixed ports are replaced with sockets of the test.
 """
 
+# pytest: slow
+
 from __future__ import annotations
 
 import re

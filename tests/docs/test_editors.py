@@ -1,5 +1,7 @@
 """What an editor knows about the package."""
 
+# pytest: slow
+
 import sys
 
 import jedi

@@ -1,5 +1,7 @@
 """The commands that fetch traces from Jaeger, Zipkin and Tempo, against a server that imitates their query APIs."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -1,5 +1,7 @@
 """The six main guides teach by example, and their pictures show what the code does today."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 from itertools import pairwise

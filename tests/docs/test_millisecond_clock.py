@@ -1,5 +1,7 @@
 """``LayoutClock`` of ``examples/storing/millisecond_clock.py``, and the snippets of the manual that use it."""
 
+# pytest: slow
+
 import json
 import runpy
 from contextlib import ExitStack

@@ -1,5 +1,7 @@
 """No picture of the manual is a white box in a dark theme."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 from pathlib import Path

@@ -1,5 +1,7 @@
 """The examples of ``docs/guide/replication.md`` that are not complete programs."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import socket

@@ -1,5 +1,7 @@
 """The servers and clients of the pages on integrations and deployment, run with the commands shown there."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import re

@@ -1,5 +1,7 @@
 """The site of the manual loses no link, and cuts off no example."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 from pathlib import Path

@@ -1,5 +1,7 @@
 """The advice and the SQL of ``docs/guide/storing.md`` and ``docs/guide/databases.md``, and ``examples/storing``."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import runpy

@@ -1,5 +1,7 @@
 """The recipes of ``docs/guide/stream-recipes.md``. ``tests/kafka/test_document.py`` tests the recipe that needs a broker."""
 
+# pytest: slow
+
 import math
 
 import psycopg

@@ -1,5 +1,7 @@
 """The commands on the pages about traces, with input like that which the pages describe."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -1,5 +1,7 @@
 """Each step of ``docs/tutorial.md``, with the files and commands shown there, but on ports that the system chooses."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -1,0 +1,3 @@
+"""Stream windows on Apache Flink."""
+
+# pytest: slow

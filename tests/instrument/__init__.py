@@ -1,0 +1,3 @@
+"""Tests of ``instrument()``."""
+
+# pytest: slow

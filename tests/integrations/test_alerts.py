@@ -1,5 +1,7 @@
 """Each alert rule fires in its situation, and none fires for a healthy flock. The metrics come from real members."""
 
+# pytest: slow
+
 import re
 from contextlib import ExitStack
 

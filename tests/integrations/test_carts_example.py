@@ -1,5 +1,7 @@
 """The example of shopping carts, with real processes that are killed while customers use them."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import os

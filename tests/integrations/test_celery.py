@@ -1,5 +1,7 @@
 """``connect`` with real Celery workers."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import os

@@ -1,5 +1,7 @@
 """Results of Celery tasks carry timestamps: to the caller that fetches them, and to the callback of a chord."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import sys

@@ -1,5 +1,7 @@
 """Timestamps in real databases, which sort them as Python does."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

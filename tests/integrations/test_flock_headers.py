@@ -1,5 +1,7 @@
 """``inject`` and ``extract`` with a flock: messages also measure offsets."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import os

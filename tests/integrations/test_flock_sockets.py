@@ -1,5 +1,7 @@
 """Services synchronise by the headers of their HTTP requests alone."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import os

@@ -1,5 +1,7 @@
 """The gRPC interceptors, with real servers and channels: all four kinds of calls, with threads and with asyncio."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import asyncio

@@ -1,5 +1,7 @@
 """The documented programs for Kafka, with a broker that librdkafka simulates on a real socket."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import asyncio

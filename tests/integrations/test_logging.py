@@ -594,6 +594,7 @@ SITUATIONS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("overflow", ["drop_oldest", "block"])
 @pytest.mark.parametrize("situation", SITUATIONS)
 def test_it_writes_what_a_file_handler_writes(situation: str, overflow: str, tmp_path: Path) -> None:

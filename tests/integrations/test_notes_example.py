@@ -1,5 +1,7 @@
 """``examples/notes``: two instances with wrong clocks agree after a partition."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import pytest

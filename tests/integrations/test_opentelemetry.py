@@ -1,5 +1,7 @@
 """The propagator and the span processor with OpenTelemetry itself and its instrumentation of ASGI servers."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import tomllib

@@ -1,5 +1,7 @@
 """The recipes of ``examples/order/README.md``, with the servers that they need."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import subprocess

@@ -1,5 +1,7 @@
 """``Timestamp`` as a field of pydantic models and as a parameter of FastAPI."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import asyncio

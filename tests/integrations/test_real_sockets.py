@@ -1,5 +1,7 @@
 """The middleware and the hooks with real servers and clients: uvicorn, httpx, websockets."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import asyncio

@@ -1,5 +1,7 @@
 """The documented consumer of two Redis streams, with a real server."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import pytest

@@ -1,5 +1,7 @@
 """Refused timestamps: visible in the log, without a flood of warnings."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import asyncio

@@ -1,5 +1,7 @@
 """A serialiser that the program has registered for ``Timestamp`` wins over the methods that libraries ask a value for."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

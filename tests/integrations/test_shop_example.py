@@ -1,5 +1,7 @@
 """The example shop, started as its README says."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import os

@@ -1,5 +1,7 @@
 """The propagator for ``tracestate`` follows the W3C specification. ``tests/polyglot`` has real services in Go and Node."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 from typing import Any

@@ -1,5 +1,7 @@
 """HTTP servers whose clock can issue no timestamps for a while, because its disk or its flock does not answer."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import logging

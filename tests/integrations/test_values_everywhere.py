@@ -1,5 +1,7 @@
 """A timestamp is a value that the libraries of the documentation take, wherever they take dates and UUIDs."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import copy

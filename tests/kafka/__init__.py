@@ -1,0 +1,3 @@
+"""Stream windows over Apache Kafka."""
+
+# pytest: slow

@@ -5,6 +5,7 @@ from __future__ import annotations
 import json
 from typing import Any
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -48,6 +49,7 @@ PLACES = [
 ]
 
 
+@pytest.mark.slow
 @settings(max_examples=1_500)
 @given(TEXTS | OBJECTS)
 def test_a_shortcut_agrees_with_the_rules(text: str) -> None:

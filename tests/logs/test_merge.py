@@ -68,6 +68,7 @@ def record(form: str, number: int, draw: random.Random, as_text: Callable[[Times
     return lines
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("as_text", [str, Timestamp.to_hex])
 @pytest.mark.parametrize("wrapper", WRAPPERS)
 @pytest.mark.parametrize("form", FORMATS)

@@ -111,6 +111,7 @@ def test_every_named_refusal(bad: dict[str, str]) -> None:
     assert on_both(lambda backend: decode(bad["decoder"], bad["input"], backend.Timestamp))[0] == "raised"
 
 
+@pytest.mark.slow
 def test_many_refusals(rng: Random) -> None:
     """Twenty thousand bad inputs raise the same errors with the same messages."""
     for _ in range(20_000):

@@ -1,0 +1,3 @@
+"""Go and Node services between Python services."""
+
+# pytest: slow

@@ -30,6 +30,7 @@ def clock() -> Clock:
     return clock
 
 
+@pytest.mark.slow
 def test_decoders_and_fields(rng: Random, times: int) -> None:
     """A decoder or constructor either accepts its input exactly or raises a typed error."""
     count = accepted = 0
@@ -50,6 +51,7 @@ def test_constructors(rng: Random, times: int) -> None:
         count += refused(lambda case=case: bad_inputs.made(_backend, case))  # type: ignore[misc]
 
 
+@pytest.mark.slow
 def test_calls_of_a_clock(clock: Clock, rng: Random, times: int) -> None:
     """After each refusal the timestamps, the node, the epoch, the counters and the next tick are as before."""
     before = snapshot(clock)

@@ -39,6 +39,7 @@ def test_the_model_obeys(law: Law, seed: int) -> None:
         assert broken is None, f"seed {seed + shift}: {broken}"
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("mutant", MUTANTS, ids=lambda mutant: mutant.__name__)
 def test_every_mutant_is_caught(mutant: type[ModelClock], seed: int) -> None:
     """A mutant breaks some law with each of three seeds."""

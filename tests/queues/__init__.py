@@ -1,0 +1,3 @@
+"""Tests of the recipes for task queues."""
+
+# pytest: slow

@@ -1,0 +1,3 @@
+"""Stream windows over Redis Streams."""
+
+# pytest: slow

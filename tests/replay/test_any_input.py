@@ -1,5 +1,7 @@
 """Whatever a file contains, it is judged or refused with a reason, in memory that does not explode."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -1,5 +1,7 @@
 """``flocktime deskew``: the corrected file is the same file, but for the times of wrong clocks."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import gzip

@@ -1,5 +1,7 @@
 """The compiled reader of OTLP lines finds what the reader in Python finds, or hands over what is unusual."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

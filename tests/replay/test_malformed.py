@@ -1,5 +1,7 @@
 """A log that cannot be judged is refused with its line and a reason that names the offending value."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -1,5 +1,7 @@
 """``deskew`` corrects machines, says what it has not decided, and puts no pair of processes out of order."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 from collections import Counter

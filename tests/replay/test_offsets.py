@@ -1,5 +1,7 @@
 """Wrong clocks are found from causes and effects alone, and right ones stay, whatever habits servers and clients have."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import re

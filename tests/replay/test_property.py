@@ -1,5 +1,7 @@
 """A replay never contradicts causality, however wrong the clocks of the processes were."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -35,6 +35,7 @@ def pieces(text: str, ends: set[int]) -> list[str]:
     return [text[start:end] for start, end in pairwise(places) if end > start]
 
 
+@pytest.mark.slow
 @example([1.5e300], None, True, {2}).via("cut after 1")
 @example([1.5e300], None, True, {3}).via("cut after the point")
 @example([1e300], None, True, {4}).via("cut after e+")

@@ -1,5 +1,7 @@
 """Each session of a browser or phone has its own clock. A server has one clock for all sessions."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

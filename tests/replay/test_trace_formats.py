@@ -1,5 +1,7 @@
 """Every format of traces gives the same recording of the same calls."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

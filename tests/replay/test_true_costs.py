@@ -1,5 +1,7 @@
 """The cost that ``tail`` predicts is exact, too low or too high, as the table in the reference states."""
 
+# pytest: slow
+
 import pytest
 
 from . import call_patterns as patterns

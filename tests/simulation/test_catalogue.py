@@ -1,5 +1,7 @@
 """The catalogue: every scenario is valid, some pass, and their limits can be missed."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import math

@@ -1,5 +1,7 @@
 """Several members on each host, as with pods. ``[6, 1, 1]`` lists the members of three hosts."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import pytest

@@ -1,5 +1,7 @@
 """A flock does no harm while a time service keeps every OS clock right."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import pytest

@@ -1,5 +1,7 @@
 """A flock of any size returns to right OS clocks without an operator."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import pytest

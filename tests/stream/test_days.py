@@ -47,6 +47,7 @@ def moments(zone: ZoneInfo, year: int, random: Random) -> Iterator[int]:
     yield from (random.choice(hours) for _ in range(50))
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("size", ["day", "week", "month"])
 def test_a_day_has_the_records_of_its_date(size: str, seed: int, campaign: bool, postgres: str) -> None:
     """Each window counts the records whose local date is in it. DuckDB and PostgreSQL have the same windows and counts."""
@@ -68,6 +69,7 @@ def test_a_day_has_the_records_of_its_date(size: str, seed: int, campaign: bool,
             assert found == results(query, panes), (name, year, unit)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("unit", [None, "ms"])
 def test_late_records_have_the_same_days_in_databases(
     unit: str | None, seed: int, campaign: bool, postgres: str

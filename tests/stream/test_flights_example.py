@@ -1,5 +1,7 @@
 """The example with real flights, and the same query in a database."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import importlib.util

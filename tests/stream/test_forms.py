@@ -1,5 +1,7 @@
 """Values and times in the forms that people have them: the same data give the same results."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

@@ -1,5 +1,7 @@
 """What a reader of Kafka relies on: the latest messages of a log restore its windows. No broker is needed."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

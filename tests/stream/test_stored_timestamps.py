@@ -1,5 +1,7 @@
 """Timestamps as they are stored: their text is a time like the timestamp, and for their bytes there is a conversion."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import json

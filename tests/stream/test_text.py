@@ -1,5 +1,7 @@
 """With ``text=True``, no string is interpreted. Without it, a guess that matters is logged."""
 
+# pytest: slow
+
 import math
 import pickle
 from itertools import combinations

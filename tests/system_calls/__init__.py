@@ -7,3 +7,5 @@ Each trial has its own network and its own /dev/shm, and consists of these steps
 3. The machine "restarts" twice with its OS clock an hour back: from the host page as it is, and from what the disk had
    confirmed at the end of step 1.
 """
+
+# pytest: slow

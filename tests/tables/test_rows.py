@@ -83,6 +83,7 @@ def test_any_result_is_stored(database):
     assert price in database.sql("SELECT CAST(value AS text) FROM results")[0][0]
 
 
+@pytest.mark.slow
 def test_results_of_pandas_keep_their_labels(database):
     """``apply`` often returns a series or an array."""
     import pandas as pd

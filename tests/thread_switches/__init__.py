@@ -1,0 +1,3 @@
+"""The sweep of thread switches."""
+
+# pytest: slow

@@ -1,5 +1,7 @@
 """The examples in the docstrings of both backends run."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import doctest

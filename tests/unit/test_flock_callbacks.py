@@ -80,6 +80,7 @@ def test_a_callback_that_raises(monkeypatch: pytest.MonkeyPatch) -> None:
     assert {hook.exc_type for hook in raised} == {LookupError}
 
 
+@pytest.mark.slow
 def test_a_callback_that_hangs() -> None:
     """It delays neither other callbacks nor ``close``."""
     called, release = threading.Event(), threading.Event()

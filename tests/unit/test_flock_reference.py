@@ -1,5 +1,7 @@
 """Real members follow their reference, say when they are far from it, and can be moved there."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import threading

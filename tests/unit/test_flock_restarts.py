@@ -1,5 +1,7 @@
 """What a new member takes from the past: a raised drift limit, but neither its predecessor's time nor former peers."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 import sys

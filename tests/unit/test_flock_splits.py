@@ -1,5 +1,7 @@
 """A split appears wherever an operator looks, with the right remedy. Healthy flocks stay quiet."""
 
+# pytest: slow
+
 from __future__ import annotations
 
 from collections.abc import Iterator

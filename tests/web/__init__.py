@@ -1,0 +1,3 @@
+"""Tests of the live page."""
+
+# pytest: slow

@@ -3,3 +3,5 @@
 ``scenarios`` lists the histories and the disturbances. ``world`` plays the broker and the consumer, ``promises`` judges each of
 their steps, and ``search`` tries all orders of those steps.
 """
+
+# pytest: slow

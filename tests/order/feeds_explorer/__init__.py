@@ -3,3 +3,5 @@
 ``world`` simulates the services and the collector. ``promises`` contains what the manual promises, and ``limits`` its exceptions.
 ``search`` chooses the faults. These modules use none of the merge's own rules.
 """
+
+# pytest: slow
