@@ -283,6 +283,7 @@ def test_a_format_may_contain_the_timestamp(logger: logging.Logger, style: Any, 
         ]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("form", ["{flocktime}", "{flocktime:.33}", "{flocktime.physical_us}"])
 @pytest.mark.parametrize("own", [False, True])
 def test_a_text_has_the_timestamp_of_its_record(form: str, own: bool, logger: logging.Logger) -> None:
@@ -528,6 +529,7 @@ ENDS = {
 }
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("end", ENDS)
 def test_every_program_ends_with_all_its_lines(end: str, tmp_path: Path) -> None:
     """However a program or its child ends, it does end, and no line is missing or repeated."""

@@ -229,6 +229,7 @@ def test_a_file_without_timestamps(merge: Merge) -> None:
     assert "flocktime.instrument(prefix=True)" in errors
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("library", [gzip, lzma])
 def test_a_compressed_file_that_is_cut_off(library: Any, merge: Merge) -> None:
     """What can be unpacked is merged, and a message names the file."""

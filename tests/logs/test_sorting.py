@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
@@ -10,6 +11,7 @@ from flocktime._logs.sorting import Sorter
 BLOCKS = st.lists(st.lists(st.tuples(st.integers(0, 12), st.integers(0, 150)), min_size=1, max_size=8), max_size=30)
 
 
+@pytest.mark.slow
 @settings(max_examples=200)
 @given(BLOCKS, st.integers(1, 900), st.integers(2, 5), st.integers(1, 400))
 def test_any_lines_with_any_limits(blocks: list[list[tuple[int, int]]], batch: int, runs: int, window: int) -> None:

@@ -5,6 +5,7 @@ import pytest
 from .scenes import Process, Scene
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("offset_ms", "drift"), [(240_000, 20e-6), (-3_600_000, -50e-6)])
 def test_a_drifting_clock_with_a_large_offset_is_corrected(offset_ms, drift, tmp_path):
     """All spans of an hour end up within 2 ms, although the drift times the offset exceeds the network latency."""

@@ -33,6 +33,7 @@ def test_a_cut_line_gets_a_note(ending, tmp_path):
     assert "1 line(s) cut" in note
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("ending", ["\n", ""])
 def test_a_compressed_log_keeps_the_clock_after_a_long_message(ending, tmp_path):
     """A line that is decompressed in one piece is neither cut nor reported as cut."""

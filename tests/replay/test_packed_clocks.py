@@ -43,6 +43,7 @@ def all_know_all(hosts: int, rounds: int) -> str:
     return "".join(rows)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("hosts", [3, 20, 400])
 def test_packed_clocks_compare_like_single_entries(hosts: int, rng: Random) -> None:
     """Random clocks of few or many hosts, merged or not, give the same unmerged host and the same senders."""
@@ -67,12 +68,14 @@ def test_packed_clocks_compare_like_single_entries(hosts: int, rng: Random) -> N
     assert len(outcomes) == 3  # an unmerged clock; all or no causes are senders; some are
 
 
+@pytest.mark.slow
 def test_work_grows_with_the_number_of_edges() -> None:
     """Twice the hosts have four times the edges and need about four times the work; entry by entry it would be eight."""
     small, large = count_steps(recorded, all_know_all(30, 3)), count_steps(recorded, all_know_all(60, 3))
     assert large < 5 * small
 
 
+@pytest.mark.slow
 def test_hundreds_of_hosts_that_know_each_other() -> None:
     """If every host hears from all others in each round, every edge is a message."""
     recording = recorded(all_know_all(150, 3))
@@ -80,6 +83,7 @@ def test_hundreds_of_hosts_that_know_each_other() -> None:
     assert replay(recording).contradictions == 0
 
 
+@pytest.mark.slow
 def test_an_unmerged_entry_is_found_among_hundreds() -> None:
     """The error names the event and both counts, also if the clocks have many entries."""
     text = all_know_all(300, 2) + 'last {"last":1, "h299":2, "h7":1}\nx\n'

@@ -105,6 +105,7 @@ def without_lines(value: Any) -> Any:
     )
 
 
+@pytest.mark.slow
 @given(st.text("a\r\n\u2028\x0bé", max_size=40), st.sets(st.integers(1, 40)))
 def test_lines_in_pieces(content: str, ends: set[int]) -> None:
     """Only a line feed ends a line, with or without a carriage return before it."""

@@ -30,6 +30,7 @@ TRACES = "".join(
 ).encode()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("command", ["replay", "deskew", "tail"])
 def test_leading_zeros_change_no_result(command, tmp_path, capsys):
     """The report and the corrected file are the same wherever the zeros end."""

@@ -20,6 +20,7 @@ def sim(tmp_path, capsys):
     return run
 
 
+@pytest.mark.slow
 def test_a_name_stays_text(sim, tmp_path):
     """Markup, emoji codes, formulas and control characters are shown, not interpreted."""
     pytest.importorskip("rich")
