@@ -13,7 +13,7 @@ import pytest
 from tests.instrument.clients import bare
 from tests.instrument.clocks import SKEW_US, START_US
 from tests.instrument.programs import run
-from tests.instrument.test_unconnected import CONNECTED, SERVERS, warnings_of
+from tests.instrument.unknown_framework import CONNECTED, SERVERS, warnings_of
 
 FOLDER = os.environ.get("HTTP_REPLACEMENTS")
 pytestmark = pytest.mark.skipif(not FOLDER, reason="HTTP_REPLACEMENTS must be a folder with httpxyz and zttp")
