@@ -116,9 +116,11 @@ def test_references_are_replaced(accounts, create_tables, base):
 @pytest.mark.parametrize(
     "constraint", ["", ", FOREIGN KEY (account_id) REFERENCES orms_account (id) ON DELETE CASCADE"]
 )
-def test_an_unmanaged_child_is_deleted_only_if_its_table_has_the_constraint(accounts, create_tables, constraint):
-    """The model of a legacy table can declare a foreign key that the database does not have."""
-    meta = type("Meta", (), {"managed": False, "db_table": "legacy"})
+def test_an_unmanaged_child_is_deleted_only_if_its_table_has_the_constraint(
+    accounts, create_tables, engine_name, constraint
+):
+    """The model of a legacy table can declare a foreign key that the database does not have, and can quote the table."""
+    meta = type("Meta", (), {"managed": False, "db_table": "`legacy`" if engine_name == "mariadb" else '"legacy"'})
     key = models.ForeignKey(accounts, models.DB_CASCADE)
     entries = define("Entry", models.Model, account=key, Meta=meta)
     connection = connections[create_tables(accounts)]
