@@ -197,7 +197,7 @@ def test_a_clock_that_is_ahead(caplog: pytest.LogCaptureFixture) -> None:
         assert "check the clock that issued it" in caplog.messages[-1]
         feed.publish([(later, 2)])
     assert values(read(feed)) == [1, "gap", 2]
-    assert len(caplog.messages) == 2
+    assert [message.partition(":")[0] for message in caplog.messages] == ["feed", "in_order", "feed"]
 
 
 def test_a_host_whose_clock_is_behind() -> None:
