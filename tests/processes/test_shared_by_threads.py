@@ -84,8 +84,11 @@ def applied_positions(random: Random, _: Path) -> None:
 
     def advance() -> None:
         for position in range(1, 10 * EVENTS):
+            buffer.progress.advance("skipped", position)
+            assert not buffer.progress.missing(VersionVector({"skipped": position}))
+            # This log can have an unhandled message, so the position may count only after ``done``.
             buffer.progress.advance("log", position)
-            assert not buffer.progress.missing(VersionVector({"log": position}))
+            buffer.progress.wait_until(VersionVector({"log": position}), TIMEOUT_S)
 
     def wait() -> None:
         for position in range(1, 10 * EVENTS, random.randrange(1, EVENTS)):
