@@ -23,6 +23,22 @@ def test_windows_close_after_the_last_feed_of_an_epoch(fate):
     assert counts.delay < 3
 
 
+def test_the_lead_of_a_new_epoch_does_not_move_the_collectors_time():
+    """A clock that is 0.4 s fast starts an epoch. Later events still get all of ``max_wait``, and no more than ``max_lead``."""
+    time = VirtualTime()
+
+    async def feed(*events):
+        for arrival, second, name in events:
+            await time.wait(arrival - time.now())
+            yield stamp_at(second, node=2, epoch=1), name
+
+    fast = feed((0, 0.4, "first"), (0.01, 0.41, "second"), (5, 5.4, "effect"), (9, 9.8, "future"))
+    delayed = feed((6.2, 5.3, "cause"))
+    output = time.run(merged_events([fast, delayed], time.clock()))
+    assert [each.event for each in output] == ["first", "second", "cause", "effect", "future"]
+    assert [each.event for each in output if each.ahead] == ["future"]
+
+
 def test_a_backlog_keeps_wrong_events_flagged():
     """Events from the future are ``ahead`` in each feed, although a new epoch follows them in the same batch."""
     time = VirtualTime()
