@@ -90,12 +90,12 @@ def test_the_first_call_in_a_child_empties_the_buffer(tmp_path: Path) -> None:
 
 def test_only_the_first_call_in_a_child_allocates(tmp_path: Path) -> None:
     """Later calls cost the same as in the parent."""
-    buffer = EventBuffer(2**16)
+    buffer = EventBuffer(2**20)  # At this size, each allocation maps fresh memory, which causes a page fault.
 
     def child() -> int:
         buffer.push("first")
         before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
-        for _ in range(200):
+        for _ in range(2_000):
             buffer.push("x")
             buffer.pop()
         return resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
