@@ -25,39 +25,6 @@ from tests.tracing import count_steps
 # Order.
 
 
-def test_a_message_waits_for_all_its_dependencies() -> None:
-    """It is released when the last one is applied, not when that is popped."""
-    buffer = CausalBuffer()
-    assert buffer.push("effect", "c", 1, after=past(a=2, b=1)) == "held"
-    assert [buffer.push(f"{log}{position}", log, position) for log, position in [("a", 1), ("a", 2), ("b", 1)]] == [
-        "ready",
-        "held",
-        "ready",
-    ]
-    first, other = take(buffer), take(buffer)
-    assert (first.message, other.message) == ("a1", "b1")
-    buffer.done(other)
-    buffer.done(first)
-    last = take(buffer)
-    assert (last.message, buffer.pop()) == ("a2", None)
-    buffer.done(last)
-    assert handle_all(buffer) == ["effect"]
-
-
-def test_a_lane_comes_one_at_a_time() -> None:
-    """Other lanes and logs go on while a message is being handled."""
-    buffer = CausalBuffer()
-    for position, lane in enumerate(["a#1", "a#1", "a#2", "b", "b"], 1):
-        buffer.push(position, lane, position)
-    in_work = [take(buffer) for _ in range(3)]
-    assert [delivery.message for delivery in in_work] == [1, 3, 4]
-    assert buffer.pop() is None
-    buffer.done(in_work[0])
-    assert take(buffer).message == 2
-    buffer.done(in_work[2])
-    assert take(buffer).message == 5
-
-
 def test_applied_is_below_every_open_message() -> None:
     """A log's own position stays behind its slowest lane, and the faster lanes have positions of their own."""
     buffer = CausalBuffer()

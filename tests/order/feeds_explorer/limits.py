@@ -50,6 +50,11 @@ def an_old_epoch_has_events_from_the_future(plan):
     return _faults(plan, "epoch", SUSPECT) and any(lead > MAX_LEAD_S for lead in leads)
 
 
+def an_old_epoch_has_a_backlog(plan):
+    """A feed that fills its share seems to have a backlog. In this world, only shares of a few events are ever full."""
+    return _faults(plan, "epoch", SUSPECT) and plan.max_items / plan.services < 20
+
+
 #: Each situation, and the promises that do not hold in it.
 LIMITS = {
     the_collector_starts_behind: [promises.healthy_events_are_not_ahead, promises.healthy_events_are_not_rejected],
@@ -57,6 +62,7 @@ LIMITS = {
         promises.events_from_the_future_are_flagged,
         promises.no_feed_is_missing_before_max_wait,
         promises.healthy_events_are_not_late,
+        promises.punctual_events_are_not_late,
         promises.healthy_events_are_not_rejected,
     ],
     a_slow_feed_keeps_filling_its_share: [
@@ -64,9 +70,13 @@ LIMITS = {
         promises.healthy_windows_close_in_time,
     ],
     a_slow_clock_starts_an_epoch: [promises.healthy_windows_close_in_time],
-    a_very_slow_clock_starts_an_epoch: [promises.healthy_events_are_not_rejected],
+    a_very_slow_clock_starts_an_epoch: [promises.healthy_events_of_old_epochs_are_not_rejected],
     the_feed_of_a_new_epoch_is_silent: [promises.healthy_windows_close_in_time],
-    an_old_epoch_has_events_from_the_future: [promises.events_from_the_future_are_flagged],
+    an_old_epoch_has_events_from_the_future: [
+        promises.events_from_the_future_are_flagged,
+        promises.healthy_events_of_old_epochs_are_not_rejected,
+    ],
+    an_old_epoch_has_a_backlog: [promises.healthy_events_of_old_epochs_are_not_rejected],
 }
 
 

@@ -3,7 +3,7 @@
 from collections import Counter
 
 from flocktime import Timestamp
-from tests.order.feeds_explorer.world import MAX_LEAD_S, MAX_WAIT_S, SUSPECT
+from tests.order.feeds_explorer.world import MAX_LEAD_S, MAX_WAIT_S
 from tests.order.virtual_time import START_S, second_of
 
 #: Beyond ``max_wait``, an output may wait for one catch-up, ``max_lead``, a heartbeat and the network.
@@ -15,13 +15,21 @@ def _is_flagged(output):
     return output.late or output.ahead is not None
 
 
-def _healthy(releases):
-    return [release for release in releases if release.event.service != SUSPECT]
+def _healthy(world, releases):
+    return [release for release in releases if world.plan.is_healthy(release.event.service)]
+
+
+def _longest_wait_s(world):
+    return LONGEST_WAIT_S + sum(fault.seconds for fault in world.plan.faults if fault.kind == "busy")
+
+
+def _last_epoch(world):
+    return max(timestamp.epoch for timestamp in world.greatest_sent)
 
 
 def _in_the_last_epoch(world):
     """Return the releases that no later epoch can overtake."""
-    epoch = max(timestamp.epoch for timestamp in world.greatest_sent)
+    epoch = _last_epoch(world)
     return [release for release in world.releases if release.event.timestamp.epoch == epoch]
 
 
@@ -66,10 +74,12 @@ def causes_precede_effects_unless_flagged(world):
 def a_late_feed_was_reported_missing(world):
     """An event is not older than an earlier output that did not list its feed as missing, unless the feed went backwards."""
     complete_until = [Timestamp.MIN] * world.plan.services
+    previous = None
     for _, output, event in world.releases:
         if output.late and output.timestamp < complete_until[output.feed] and not event.went_back:
             yield output
-        if not _is_flagged(output):
+        if not _is_flagged(output) and output.timestamp != previous:  # A repeated timestamp has no ``missing``.
+            previous = output.timestamp
             for feed in range(world.plan.services):
                 if feed not in output.missing:
                     complete_until[feed] = output.timestamp
@@ -83,20 +93,28 @@ def no_feed_is_missing_before_max_wait(world):
 
 
 def healthy_events_are_not_ahead(world):
-    for release in _healthy(world.releases):
+    for release in _healthy(world, world.releases):
         if release.output.ahead is not None:
             yield release
 
 
 def healthy_events_are_not_late(world):
-    for release in _healthy(_in_the_last_epoch(world)):
+    for release in _healthy(world, _in_the_last_epoch(world)):
         if release.output.late:
             yield release
 
 
+def punctual_events_are_not_late(world):
+    """An event is punctual if it arrives within ``max_wait`` of its timestamp, and its feed has not gone backwards."""
+    for _, output, event in _in_the_last_epoch(world):
+        delay = event.arrived - second_of(event.timestamp)
+        if output.late and delay < MAX_WAIT_S - ROUNDING_S and not event.went_back:
+            yield event
+
+
 def healthy_events_are_released_in_time(world):
-    for release in _healthy(world.releases):
-        if release.at > release.event.arrived + LONGEST_WAIT_S:
+    for release in _healthy(world, world.releases):
+        if release.at > release.event.arrived + _longest_wait_s(world):
             yield release
 
 
@@ -130,14 +148,20 @@ def windows_are_sorted(world):
 
 def healthy_windows_close_in_time(world):
     for at, pane, events in world.panes:
-        has_healthy_events = any(event.service != SUSPECT for event in events)
-        if has_healthy_events and START_S + at > pane.end + LONGEST_WAIT_S:
+        has_healthy_events = any(world.plan.is_healthy(event.service) for event in events)
+        if has_healthy_events and START_S + at > pane.end + _longest_wait_s(world):
             yield at, pane
 
 
 def healthy_events_are_not_rejected(world):
     for event in world.rejected:
-        if event.service != SUSPECT:
+        if world.plan.is_healthy(event.service) and event.timestamp.epoch == _last_epoch(world):
+            yield event
+
+
+def healthy_events_of_old_epochs_are_not_rejected(world):
+    for event in world.rejected:
+        if world.plan.is_healthy(event.service) and event.timestamp.epoch < _last_epoch(world):
             yield event
 
 
@@ -151,6 +175,7 @@ OF_THE_MERGE = [
     no_feed_is_missing_before_max_wait,
     healthy_events_are_not_ahead,
     healthy_events_are_not_late,
+    punctual_events_are_not_late,
     healthy_events_are_released_in_time,
 ]
 OF_THE_QUERY = [
@@ -160,4 +185,5 @@ OF_THE_QUERY = [
     windows_are_sorted,
     healthy_windows_close_in_time,
     healthy_events_are_not_rejected,
+    healthy_events_of_old_epochs_are_not_rejected,
 ]

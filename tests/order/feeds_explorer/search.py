@@ -44,6 +44,16 @@ def outages():
         yield Plan((Fault(8, "disconnect", seconds),))
 
 
+def bad_connections():
+    """Yield plans in which three connections break and repeat events, while the collector may be busy."""
+    faults = []
+    for host, at, seconds in [(0, 2, 0.9), (1, 2.5, 4), (2, 4, 1.5), (0, 7, 0.3)]:
+        faults += [Fault(at, "disconnect", seconds, host), Fault(at + 0.01, "resend", host=host)]
+    for max_items in (20, 80, 10_000):
+        for busy_s in (0, 2.5):
+            yield Plan((*faults, Fault(5, "busy", busy_s, COLLECTOR)), seconds=12, max_items=max_items)
+
+
 def new_epochs():
     yield Plan((Fault(9, "epoch", host=1),))
     yield Plan((Fault(9, "epoch", host=1), Fault(15, "epoch", host=1)))
@@ -59,7 +69,7 @@ def small_shares():
         yield replace(plan, faults=(Fault(0, "shift", -3600),))
 
 
-SITUATIONS = [wrong_clocks, corrected_clocks, outages, new_epochs, small_shares]
+SITUATIONS = [wrong_clocks, corrected_clocks, outages, bad_connections, new_epochs, small_shares]
 
 
 def random_plan(seed):
@@ -89,6 +99,7 @@ def _random_incident(random):
         [Fault(at, "stray", error)],
         [Fault(at, "stop"), Fault(at + length, "restart")],
         [Fault(at, "disconnect", length)],
+        [Fault(at, "disconnect", length), Fault(at + 0.01, "resend")],
         [Fault(at, "epoch")],
     ]
     return random.choice(incidents)

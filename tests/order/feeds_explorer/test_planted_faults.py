@@ -21,6 +21,7 @@ PLANTED = {
     promises.a_late_feed_was_reported_missing: (OUTAGE, "_held_up_to", "self._missing(run[start][0])", "()"),
     promises.no_feed_is_missing_before_max_wait: (OUTAGE, "_usable", "now + self._max_wait", "now + 0.5"),
     promises.healthy_events_are_not_late: (OUTAGE, "release", "min(map(_reached", "max(map(_reached"),
+    promises.punctual_events_are_not_late: (OUTAGE, "_usable", "now + self._max_wait", "now + 0.1"),
     promises.each_event_is_counted_or_rejected_once: (OUTAGE, "release", "_at_once + run", "_at_once * 2 + run"),
     promises.healthy_events_are_not_rejected: (FAST_CLOCK, "release", "ready if self._at_once else ", ""),
     promises.healthy_windows_close_in_time: (LOST_EPOCH, "watermark", "latest.epoch < epoch", "False"),

@@ -15,7 +15,9 @@ MAX_WAIT_S = 1.0
 MAX_LEAD_S = 0.5
 HEARTBEAT_S = 0.2
 QUERY = fs.Stream(unit="s").window(fs.Tumbling(5)).agg(numbers=fs.collect("number"))
-#: The service that suffers the faults. All other services are *healthy*.
+#: Without any fault, the clock of a remote service is wrong by up to this much.
+SKEW_S = 0.02
+#: The service that suffers most faults.
 SUSPECT = 0
 #: The index of the collector among the hosts.
 COLLECTOR = -1
@@ -45,6 +47,10 @@ class Plan:
     is_called: bool = True
     max_items: int = 10_000
     linger: float = 0
+
+    def is_healthy(self, service):
+        disconnected = [fault.host for fault in self.faults if fault.kind == "disconnect"]
+        return service != SUSPECT and service not in disconnected
 
 
 class Event(NamedTuple):
@@ -96,13 +102,15 @@ class World:
         self.plan = plan
         self.random = Random(plan.seed)
         self.time = VirtualTime()
-        self.hosts = [self.time.host() for _ in range(plan.services + 1)]
+        self.hosts = [self.time.host(self.random.uniform(-SKEW_S, SKEW_S)) for _ in range(plan.services)]
+        self.hosts.append(self.time.host())
         if plan.is_local:
             self.hosts[SUSPECT] = self.hosts[COLLECTOR]
         self.buffers = [self.new_buffer(service) for service in range(plan.services)]
         self.links = [Link(self.random) for _ in self.buffers]
         self.greatest_sent = [Timestamp.MIN] * plan.services
         self.stopped = set()
+        self.busy_until = 0
         self.events = []
 
     def run(self):
@@ -124,6 +132,10 @@ class World:
         )
         await asyncio.gather(self.serve(), self.read(merged))
 
+    async def wait_while_busy(self):
+        if self.time.now() < self.busy_until:
+            await asyncio.sleep(self.busy_until - self.time.now())
+
     def new_buffer(self, service):
         return EventBuffer(1000, clock=self.time.clock_on(self.hosts[service]))
 
@@ -141,6 +153,12 @@ class World:
             case "disconnect":
                 link = self.links[fault.host]
                 link.free_at = max(link.free_at, fault.at + fault.seconds)
+            case "resend":  # The service repeats its last events, as it may after a reconnection.
+                sent = [event for event in self.events if event.service == fault.host]
+                for event in sent[-3:]:
+                    self.record(fault.host, event.timestamp)
+            case "busy":  # The collector's loop awaits something else, such as a slow database.
+                self.busy_until = fault.at + fault.seconds
             case "epoch":
                 self.buffers[fault.host].clock.advance_epoch("trial", force=True)
             case _:
@@ -204,6 +222,7 @@ class MergingWorld(World):
     async def read(self, merged):
         async for output in merged:
             self.releases.append(Release(self.time.now(), output, self.events[output.event["number"]]))
+            await self.wait_while_busy()
 
 
 class QueryingWorld(World):
@@ -221,6 +240,7 @@ class QueryingWorld(World):
         while pane := await self.next_pane(run, merged):
             events = [self.events[number] for number in pane.value["numbers"]]
             self.panes.append((self.time.now(), pane, events))
+            await self.wait_while_busy()
             run = QUERY.start(stamped=True, state=run.save(repeat=False))
         self.report = run.report()
 
