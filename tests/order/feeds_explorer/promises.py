@@ -3,7 +3,7 @@
 from collections import Counter
 
 from flocktime import Timestamp
-from tests.order.feeds_explorer.world import MAX_LEAD_S, MAX_WAIT_S
+from tests.order.feeds_explorer.world import MAX_LEAD_S, MAX_WAIT_S, SKEW_S
 from tests.order.virtual_time import START_S, second_of
 
 #: Beyond ``max_wait``, an output may wait for one catch-up, ``max_lead``, a heartbeat and the network.
@@ -15,8 +15,14 @@ def _is_flagged(output):
     return output.late or output.ahead is not None
 
 
+def _is_healthy(world, event):
+    """A service that has merged a timestamp at its drift limit can exceed ``max_lead`` by its own skew, as the manual states."""
+    excess = second_of(event.timestamp) - event.arrived - MAX_LEAD_S
+    return world.plan.is_healthy(event.service) and not 0 < excess <= SKEW_S
+
+
 def _healthy(world, releases):
-    return [release for release in releases if world.plan.is_healthy(release.event.service)]
+    return [release for release in releases if _is_healthy(world, release.event)]
 
 
 def _longest_wait_s(world):
@@ -148,20 +154,20 @@ def windows_are_sorted(world):
 
 def healthy_windows_close_in_time(world):
     for at, pane, events in world.panes:
-        has_healthy_events = any(world.plan.is_healthy(event.service) for event in events)
+        has_healthy_events = any(_is_healthy(world, event) for event in events)
         if has_healthy_events and START_S + at > pane.end + _longest_wait_s(world):
             yield at, pane
 
 
 def healthy_events_are_not_rejected(world):
     for event in world.rejected:
-        if world.plan.is_healthy(event.service) and event.timestamp.epoch == _last_epoch(world):
+        if _is_healthy(world, event) and event.timestamp.epoch == _last_epoch(world):
             yield event
 
 
 def healthy_events_of_old_epochs_are_not_rejected(world):
     for event in world.rejected:
-        if world.plan.is_healthy(event.service) and event.timestamp.epoch < _last_epoch(world):
+        if _is_healthy(world, event) and event.timestamp.epoch < _last_epoch(world):
             yield event
 
 
