@@ -38,7 +38,7 @@ def test_a_date_after_a_colon_is_read(form, merge):
     assert (code, output) == (0, text_of(lines))
 
 
-@pytest.mark.parametrize("label", ["expires", "cert.expires", "Date/Time", "/etc/cert.pem"])
+@pytest.mark.parametrize("label", ["expires", "cert.expires", "Date/Time", "/etc/cert.pem", "catalog/expires"])
 def test_a_labelled_date_stays_with_its_record(label, merge):
     """A date after a label such as ``expires:`` is data, so it begins no record."""
     records = []
