@@ -112,16 +112,23 @@ def test_references_are_replaced(accounts, create_tables, base):
         assert tasks.objects.get(pk=2).sync_version > before.sync_version
 
 
-@each_engine
+@pytest.mark.parametrize(
+    ("engine_name", "table", "column"),
+    [
+        ("sqlite", '"Legacy"', "Account_ID"),
+        ("postgresql", '"legacy"', '"account_id"'),
+        ("mariadb", "`legacy`", "Account_ID"),
+    ],
+)
 @pytest.mark.parametrize(
     "constraint", ["", ", FOREIGN KEY (account_id) REFERENCES orms_account (id) ON DELETE CASCADE"]
 )
 def test_an_unmanaged_child_is_deleted_only_if_its_table_has_the_constraint(
-    accounts, create_tables, engine_name, constraint
+    accounts, create_tables, table, column, constraint
 ):
-    """The model of a legacy table can declare a foreign key that the database does not have, and can quote the table."""
-    meta = type("Meta", (), {"managed": False, "db_table": "`legacy`" if engine_name == "mariadb" else '"legacy"'})
-    key = models.ForeignKey(accounts, models.DB_CASCADE)
+    """The model of a legacy table can declare a foreign key that the database does not have, and spell names differently."""
+    meta = type("Meta", (), {"managed": False, "db_table": table})
+    key = models.ForeignKey(accounts, models.DB_CASCADE, db_column=column)
     entries = define("Entry", models.Model, account=key, Meta=meta)
     connection = connections[create_tables(accounts)]
     with connection.cursor() as cursor:
