@@ -4,6 +4,7 @@ import pytest
 
 from flocktime import BACKEND
 from tests.order.feeds_explorer.limits import is_promised
+from tests.order.feeds_explorer.promises import healthy_events_of_old_epochs_are_not_rejected
 from tests.order.feeds_explorer.search import SITUATIONS, broken_promises, random_plan
 from tests.order.feeds_explorer.world import Fault, MergingWorld, Plan
 
@@ -46,6 +47,21 @@ def test_random_faults(explore, rng, campaign):
     """Combined faults of one producer break no promise, so the healthy producers do not suffer."""
     histories = 600 if campaign else 35
     explore([random_plan(rng.getrandbits(32)) for _ in range(histories)])
+
+
+@pytest.mark.parametrize(
+    "plan",
+    [
+        Plan((Fault(2, "epoch"), Fault(2.5, "stray", 3600)), seed=1, seconds=8, is_called=False),
+        Plan((Fault(2, "epoch"),), seed=1, seconds=8, requests_per_s=60, max_items=8, is_called=False),
+    ],
+    ids=["ahead", "backlog"],
+)
+def test_the_rare_limits_of_old_epochs_are_needed(plan):
+    """Random plans seldom reach these limits. If a repair fails this test, remove the limit from ``limits`` and the manual."""
+    broken = broken_promises(plan)
+    assert healthy_events_of_old_epochs_are_not_rejected in broken
+    assert not any(is_promised(promise, plan) for promise in broken)
 
 
 def test_a_plan_determines_its_history():
