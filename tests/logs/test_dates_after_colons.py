@@ -21,6 +21,7 @@ from tests.logs.samples import text_of
         "a.log:%b %d, %Y %H:%M:%S started",
         "kubelet:I%m%d %H:%M:%S.000000 7 main.go:12] started",
         "logs/catalina.out:%d-%b-%Y %H:%M:%S.000 INFO started",
+        "/data/rsyslog/web1/messages:%m/%d/%Y %H:%M:%S started",
         "app.py:12 %b %d %H:%M:%S started",
     ],
 )
