@@ -18,7 +18,8 @@ def _is_flagged(output):
 def _is_healthy(world, event):
     """A service that has merged a timestamp at its drift limit can exceed ``max_lead`` by its own skew, as the manual states."""
     excess = second_of(event.timestamp) - event.arrived - MAX_LEAD_S
-    return world.plan.is_healthy(event.service) and not 0 < excess <= SKEW_S
+    has_inherited_lead = 0 < excess <= SKEW_S
+    return world.plan.is_healthy(event.service) and not has_inherited_lead
 
 
 def _healthy(world, releases):
