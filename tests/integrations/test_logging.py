@@ -645,6 +645,31 @@ def test_a_fork_during_a_write(tmp_path: Path) -> None:
     assert (tmp_path / "service.log").read_text().splitlines() == ["main", "child"]
 
 
+FORK_WHILE_CELERY_CONNECTS = """
+import logging, os, signal
+from celery.signals import worker_process_shutdown
+from flocktime import EventBuffer
+from flocktime.integrations.logging import EventBufferHandler
+
+logging.getLogger().addHandler(EventBufferHandler(EventBuffer(10), [logging.FileHandler("service.log")]))
+worker_process_shutdown.lock.acquire()  # A thread holds this lock briefly when it starts a handler.
+if os.fork() == 0:
+    signal.alarm(60)
+    logging.warning("child")
+    worker_process_shutdown.send(None)
+    os._exit(0)
+assert os.wait()[1] == 0, "the child hangs"
+"""
+
+
+@pytest.mark.slow
+@needs_fork
+def test_a_fork_while_another_thread_starts_a_handler(tmp_path: Path) -> None:
+    """The child of a program that uses Celery can log and shut down."""
+    run_python("-c", FORK_WHILE_CELERY_CONNECTS, cwd=tmp_path)
+    assert (tmp_path / "service.log").read_text().splitlines() == ["child"]
+
+
 @needs_fork
 def test_a_handler_may_fork_or_wait_for_a_fork(logger: logging.Logger, monkeypatch: pytest.MonkeyPatch) -> None:
     """Neither blocks the program: a fork does not wait for its own thread, and for other threads only for a limited time."""

@@ -82,6 +82,17 @@ task.delay()
 app.worker_main(["worker", "--concurrency=1", "--without-mingle", "--without-gossip"])
 """
 
+FORK_WHILE_CELERY_CONNECTS = """
+from celery.signals import worker_process_shutdown
+
+worker_process_shutdown.lock.acquire()  # A thread holds this lock briefly during the first push of its process.
+if os.fork() == 0:
+    work("child")
+    worker_process_shutdown.send(None)
+    os._exit(0)
+assert os.wait()[1] == 0
+"""
+
 MULTIPROCESSING = """
 import multiprocessing, sys
 
@@ -183,6 +194,13 @@ def test_a_celery_worker_loses_nothing(client, python, service, tmp_path):
     process.terminate()
     assert process.wait(PATIENCE_S) == 0
     assert_complete(client, "import", "task", "shutdown")
+
+
+def test_a_fork_during_the_first_push_of_another_thread(client, python, service):
+    """The child of a program that uses Celery can push, and its events are stored when it shuts down."""
+    service(FORK_WHILE_CELERY_CONNECTS)
+    assert python("service.py").wait(PATIENCE_S) == 0
+    assert_complete(client, "child")
 
 
 @pytest.mark.parametrize(

@@ -17,6 +17,7 @@ from logging.handlers import MemoryHandler, QueueHandler
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError
+from flocktime._common.celery_exit import call_at_celery_exit
 from flocktime._common.log import is_due
 from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
@@ -283,8 +284,7 @@ class EventBufferHandler(_Handler):
                 if is_child and not (_finalizer and _finalizer.still_active()):
                     # Such a process ends without ``atexit``.
                     _finalizer = sys.modules["multiprocessing.util"].Finalize(None, _finish, exitpriority=0)
-                if (celery := sys.modules.get("celery.signals")) is not None:
-                    celery.worker_process_shutdown.connect(_finish, weak=False)  # nor do the processes of its pool
+                call_at_celery_exit(_finish)
                 return
         self._write_present()
 
