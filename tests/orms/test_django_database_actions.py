@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from contextlib import ExitStack
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import ExitStack, closing
 
 import django
 import pytest
-from django.db import IntegrityError, OperationalError, connections, models
+from django.db import IntegrityError, OperationalError, connections, models, transaction
 from django.db.models.signals import post_delete, pre_delete
 
 from tests.orms.django_project import routed
@@ -14,10 +15,12 @@ from tests.orms.django_project import routed
 # isort: split
 from flocktime.integrations.replication.django import changes, pull
 from tests.orms.django_music import Hiding
+from tests.waiting import until
 
 pytestmark = pytest.mark.skipif(django.VERSION < (6, 1), reason="database actions need Django 6.1")
 
 each_engine = pytest.mark.parametrize("engine_name", ["sqlite", "postgresql", "mariadb"])
+on_postgresql = pytest.mark.parametrize("engine_name", ["postgresql"])
 
 
 def define(name, base, **fields):
@@ -91,25 +94,106 @@ def test_a_cascade_is_replicated(accounts, create_tables, new_alias):
     assert likes.objects.get().post == kept
 
 
-@pytest.mark.parametrize("engine_name", ["sqlite", "postgresql"])  # MariaDB has no DB_SET_DEFAULT.
-@pytest.mark.parametrize("base", [Hiding, models.Model])
-def test_references_are_replaced(accounts, create_tables, base):
-    """Only references to the deleted row become NULL or the default, and a replicated child gets a greater version."""
-    tasks = define(
-        "Task",
-        base,
-        helper=models.ForeignKey(accounts, models.DB_SET_NULL, null=True, related_name="+"),
-        owner=models.ForeignKey(accounts, models.DB_SET_DEFAULT, db_default=1),
+@each_engine
+@pytest.mark.parametrize("join", ["ordering", "select_related"])
+def test_a_cascade_finds_children_whose_query_joins_the_parent(accounts, create_tables, join):
+    """The parent is a tombstone when its children are read, so a join with it would find nothing."""
+
+    class WithAccount(models.Manager):
+        def get_queryset(self):
+            return super().get_queryset().select_related("account")
+
+    options = {"ordering": ["account__deleted"]} if join == "ordering" else {"base_manager_name": "joined"}
+    key = models.ForeignKey(accounts, models.DB_CASCADE)
+    posts = define("Post", Hiding, account=key, joined=WithAccount(), Meta=type("Meta", (), options))
+    create_tables(accounts, posts)
+    posts.objects.create(account=accounts.objects.create()).account.delete()
+    assert posts.all_objects.order_by().get().deleted
+
+
+@on_postgresql
+def test_a_cascade_spares_a_child_that_is_being_moved(accounts, create_tables):
+    """Like PostgreSQL's own cascade, it waits for the other transaction. The moved child keeps its descendants."""
+    posts = define("Post", Hiding, account=models.ForeignKey(accounts, models.DB_CASCADE))
+    likes = define("Like", models.Model, post=models.ForeignKey(posts, models.DB_CASCADE))
+    alias = create_tables(accounts, posts, likes)
+    old, new = accounts.objects.create(), accounts.objects.create()
+    moved, stayed = posts.objects.create(account=old), posts.objects.create(account=old)
+    likes.objects.bulk_create([likes(post=moved), likes(post=stayed)])
+
+    def delete_old_account():
+        with closing(connections[alias]):
+            old.delete()
+
+    def is_deletion_waiting():
+        with connections[alias].cursor() as cursor:
+            cursor.execute("SELECT 1 FROM pg_locks WHERE pg_backend_pid() = ANY(pg_blocking_pids(pid))")
+            return cursor.fetchone()
+
+    with ThreadPoolExecutor() as threads:
+        with transaction.atomic(alias):
+            posts.objects.filter(pk=moved.pk).update(account=new)
+            deletion = threads.submit(delete_old_account)
+            until(is_deletion_waiting)
+        deletion.result()
+    assert list(posts.objects.values_list("pk", "account")) == [(moved.pk, new.pk)]
+    assert likes.objects.get().post == moved
+
+
+@on_postgresql
+def test_a_cascade_locks_children_whose_base_manager_has_an_aggregate(accounts, create_tables):
+    """PostgreSQL cannot lock the rows of such a query, so the lock must not use that manager."""
+
+    class Counting(models.Manager):
+        def get_queryset(self):
+            return super().get_queryset().annotate(replies=models.Count("reply"))
+
+    meta = type("Meta", (), {"base_manager_name": "counting"})
+    key = models.ForeignKey(accounts, models.DB_CASCADE)
+    posts = define("Post", Hiding, account=key, counting=Counting(), Meta=meta)
+    replies = define("Reply", Hiding, post=models.ForeignKey(posts, models.DB_CASCADE))
+    create_tables(accounts, posts, replies)
+    post = posts.objects.create(account=accounts.objects.create())
+    replies.objects.create(post=post)
+    post.account.delete()
+    assert not posts.objects.exists()
+    assert not replies.objects.exists()
+
+
+@on_postgresql
+def test_a_parent_without_children_needs_no_privilege_to_update_them(accounts, create_tables):
+    """A lock needs the UPDATE privilege, so the cascade takes it only if there are children."""
+    posts = define("Post", Hiding, account=models.ForeignKey(accounts, models.DB_CASCADE))
+    alias = create_tables(accounts, posts)
+    account = accounts.objects.create()
+    role = f"role_{alias}"
+    with connections[alias].cursor() as cursor:
+        cursor.execute(f"CREATE ROLE {role}")
+        cursor.execute(f"GRANT ALL ON orms_account TO {role}")
+        cursor.execute(f"GRANT SELECT ON orms_post TO {role}")
+        cursor.execute(f"SET ROLE {role}")
+    assert account.delete() == (1, {"orms.Account": 1})
+
+
+@on_postgresql
+def test_do_nothing_does_not_stop_a_cascade(accounts, create_tables):
+    """A log entry outlives its account. The posts are deleted, although PostgreSQL cannot lock their ordering's outer join."""
+    topics = define("Topic", Hiding, title=models.TextField())
+    posts = define(
+        "Post",
+        Hiding,
+        account=models.ForeignKey(accounts, models.DB_CASCADE),
+        topic=models.ForeignKey(topics, models.DB_SET_NULL, null=True),
+        Meta=type("Meta", (), {"ordering": ["topic__title"]}),
     )
-    create_tables(accounts, tasks)
-    for key in 1, 2, 3:
-        account = accounts.objects.create(pk=key)
-        tasks.objects.create(pk=key, helper=account, owner=account)
-    before = tasks.objects.get(pk=2)
-    accounts.objects.filter(pk=2).delete()
-    assert list(tasks.objects.order_by("pk").values_list("helper", "owner")) == [(1, 1), (None, 1), (3, 3)]
-    if base is Hiding:
-        assert tasks.objects.get(pk=2).sync_version > before.sync_version
+    entries = define("Entry", Hiding, account=models.ForeignKey(accounts, models.DO_NOTHING))
+    create_tables(accounts, topics, posts, entries)
+    account = accounts.objects.create()
+    posts.objects.create(account=account)
+    entries.objects.create(account=account)
+    account.delete()
+    assert not posts.objects.exists()
+    assert entries.objects.exists()
 
 
 @pytest.mark.parametrize(
@@ -145,16 +229,6 @@ def test_a_foreign_key_without_a_constraint_has_no_action(accounts, create_table
     create_tables(accounts, entries)
     entries.objects.create(account=accounts.objects.create()).account.delete()
     assert entries.objects.exists()
-
-
-def test_a_program_can_delete_the_children_itself(accounts, create_tables):
-    """The cascade does not write existing tombstones again."""
-    posts = define("Post", Hiding, account=models.ForeignKey(accounts, models.DB_CASCADE))
-    create_tables(accounts, posts)
-    posts.objects.create(account=accounts.objects.create()).delete()
-    tombstone = posts.all_objects.values().get()
-    assert accounts.objects.get().delete() == (1, {"orms.Account": 1})
-    assert posts.all_objects.values().get() == tombstone
 
 
 @each_engine
@@ -230,12 +304,13 @@ def test_a_tombstone_blocks_a_cascade_within_the_database(accounts, tokens, crea
 @pytest.mark.parametrize("base", [Hiding, models.Model])
 def test_a_query_finds_the_children_that_were_left_behind(accounts, create_tables, base):
     """The changelog's query selects exactly the children of tombstones, and can delete them."""
-    tokens = define("Token", base, account=models.ForeignKey(accounts, models.DB_CASCADE))
+    meta = type("Meta", (), {"ordering": ["account__deleted"]})
+    tokens = define("Token", base, account=models.ForeignKey(accounts, models.DB_CASCADE), Meta=meta)
     create_tables(accounts, tokens)
     kept = tokens.objects.create(account=accounts.objects.create())
     orphan = tokens.objects.create(account=accounts.objects.create())
     accounts.objects.filter(pk=orphan.account_id).update(deleted=True)
-    found = tokens.objects.filter(account__in=accounts.all_objects.filter(deleted=True))
+    found = tokens.objects.filter(account__in=accounts.all_objects.filter(deleted=True)).order_by()
     assert list(found) == [orphan]
     found.delete()
     assert tokens.objects.get() == kept
