@@ -97,6 +97,19 @@ def test_psycopg_copies_and_quotes(connection: psycopg.Connection, rng: Random) 
         assert [Timestamp.from_bytes(at) for (at,) in rows] == sorted(stamps)
 
 
+@pytest.mark.parametrize("form", ["text", "binary"])
+def test_psycopg_copies_by_type(connection: psycopg.Connection, form: str) -> None:
+    """If ``set_types`` selects the dumper for ``bytea``, that dumper accepts both timestamps and ordinary bytes."""
+    register(connection)
+    stamp = Clock().now()
+    connection.execute("CREATE TEMPORARY TABLE files (content bytea)")
+    with connection.cursor().copy(f"COPY files FROM STDIN (FORMAT {form})") as copy:
+        copy.set_types(["bytea"])
+        copy.write_row([stamp])
+        copy.write_row([b"%PDF"])
+    assert connection.execute("SELECT content FROM files").fetchall() == [(stamp.to_bytes(),), (b"%PDF",)]
+
+
 def test_inserts_change_few_pages(postgres: str, rng: Random) -> None:
     """Timestamps of several clocks go to the end of an index. Random ids change pages everywhere, which the log repeats."""
     clocks = [Clock(source=SkewedSource(rng.uniform(-0.005, 0.005))) for _ in range(16)]
