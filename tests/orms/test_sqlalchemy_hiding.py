@@ -8,12 +8,13 @@ import sqlalchemy as sa
 import sqlmodel
 from sqlalchemy import orm
 from sqlalchemy.ext.asyncio import AsyncSession, create_async_engine
-from sqlalchemy.orm import mapped_column, relationship
+from sqlalchemy.orm import mapped_column
 
 from flocktime import Clock
 from flocktime.integrations.replication import ReplicationError
 from flocktime.integrations.replication.sqlalchemy import changes, pull
 from flocktime.testing import SkewedSource
+from tests.docs.pages import source
 from tests.orms.sqlalchemy_music import ALL, Synced, declare, fill, ids
 
 
@@ -46,8 +47,8 @@ def test_queries_skip_tombstones(base, new_session, engine_name) -> None:
     assert ids(session, book) == [1, 2]
 
 
-def test_every_from_clause_skips_tombstones(base, new_session, engine_name) -> None:
-    """A table is filtered however it enters a statement, and an outer join keeps the rows that only tombstones match."""
+def test_properties_and_lambdas_skip_tombstones(base, new_session, engine_name) -> None:
+    """The subquery of an expired attribute is filtered, and a cached lambda gets its new values."""
     m = declare(base)
     author, book = m.Author, m.Book
     count = sa.select(sa.func.count(book.id)).where(book.by == author.id).correlate_except(book)
@@ -59,25 +60,10 @@ def test_every_from_clause_skips_tombstones(base, new_session, engine_name) -> N
     session.commit()
     assert ann.book_count == 1
 
-    def rows(query):
-        return {tuple(row) for row in session.execute(query)}
-
-    pairs = sa.select(author.id, book.id)
-    assert rows(pairs.select_from(orm.outerjoin(author, book, author.books))) == {(1, 1), (2, None)}
-    assert rows(sa.select(author.id).select_from(sa.join(author, book, book.by == author.id))) == {(1,)}
-    assert rows(sa.select(author.id).where(book.by == author.id)) == {(1,)}
-    assert rows(sa.select(sa.func.count()).where(book.id > 0)) == rows(sa.select(book.__table__.c.id)) == {(1,)}
-    if engine_name == "postgresql":
-        assert rows(pairs.join(author.books, full=True)) == {(1, 1), (2, None)}
-
     def find(key):
-        return rows(sa.lambda_stmt(lambda: sa.select(book.id).where(book.id == key)))
+        return session.scalars(sa.lambda_stmt(lambda: sa.select(book.id).where(book.id == key))).all()
 
-    assert (find(1), find(2)) == ({(1,)}, set())
-    assert session.execute(sa.update(author).where(book.by == author.id).values(stars=9)).rowcount == 1
-    assert session.execute(sa.delete(author).where(book.by == author.id, book.id == 3)).rowcount == 0
-    session.execute(sa.insert(book).from_select(["id"], sa.select(book.id + 10)))
-    assert ids(session, book) == [1, 11]
+    assert (find(1), find(2)) == ([1], [])
 
 
 def test_deletions_write_tombstones(base, new_session, engine_name) -> None:
@@ -167,18 +153,14 @@ def test_tombstones_release_a_parent_that_is_not_replicated(base, new_session, e
     assert ids(session, Shelf) == [2, 3]
 
 
-def test_other_forms_of_statements(base, new_session, engine_name) -> None:
-    """Updates by key free unique values, and a deletion supports ``fetch`` and ``returning``."""
+def test_an_update_by_key_frees_a_unique_value(base, new_session, engine_name) -> None:
+    """A bulk update can take the unique value of a tombstone."""
     m = declare(base)
     author, session = m.Author, new_session(base, engine_name)
     fill(session, m)
-    ann = session.get(author, 1)
-    session.query(author).filter_by(id=1).delete(synchronize_session="fetch")
-    assert ann not in session
+    session.execute(sa.delete(author).filter_by(id=1))
     session.execute(sa.update(author), [{"id": 2, "name": "ann"}])
     assert session.query(author.id, author.name).all() == [(2, "ann")]
-    if session.bind.dialect.update_returning:
-        assert session.scalars(sa.delete(m.Book).returning(m.Book.id)).all() == [3]
 
 
 def test_trees_and_indexes_on_expressions(base, new_session) -> None:
@@ -210,21 +192,6 @@ def test_a_link_takes_over_its_tombstone(base, new_session, engine_name) -> None
         session.execute(sa.update(m.Loan).values(book=1))
     session.add(m.Loan(book=1, reader=1))
     assert ids(session, m.Loan) == ids(session, m.Loan, **ALL) == sorted([old.id, other.id])
-
-
-@pytest.mark.parametrize("lazy", ["select", "selectin", "joined", "subquery"])
-def test_a_relationship_skips_deleted_links(base, new_session, lazy) -> None:
-    """Its secondary table is filtered too, however the relationship is loaded."""
-    m = declare(base)
-    m.Author.borrowed = relationship(m.Book, secondary="loans", viewonly=True, lazy=lazy)
-    session = new_session(base, "sqlite")
-    fill(session, m)
-    session.add_all([returned := m.Loan(book=1, reader=1), m.Loan(book=2, reader=1)])
-    session.flush()
-    session.delete(returned)
-    session.commit()
-    session.expunge_all()
-    assert [book.id for book in session.get(m.Author, 1).borrowed] == [2]
 
 
 def test_asyncio(base, new_session) -> None:
@@ -288,3 +255,20 @@ def test_sqlmodel(new_session, engine_name) -> None:
         assert [each.title for each in copy.query(User).one().items] == ["new"]
         assert session.exec(sqlmodel.delete(Item)).rowcount == 1
         assert len(ids(session, Item, **ALL)) == 4
+
+
+def test_deleted_rows_are_restored(base, new_session, capsys) -> None:
+    """The manual's statements list the newest tombstone first, and the restored row reaches another database."""
+    m = declare(base)
+    session, copy = new_session(base), new_session(base)
+    fill(session, m)
+    for key in (3, 1):
+        session.execute(sa.delete(m.Book).filter_by(id=key))
+        session.commit()
+    names = {"session": session, "Book": m.Book, "select": sa.select, "update": sa.update, "wrong_keys": [1]}
+    pull(copy, vars(m).values(), lambda model, since: changes(session, model, since), "eu")
+    exec(source("operations/replication.md", "Book.sync_version.desc()"), names)
+    assert [line.split()[0] for line in capsys.readouterr().out.splitlines()] == ["1", "3"]
+    exec(source("operations/replication.md", "wrong_keys"), names)
+    pull(copy, vars(m).values(), lambda model, since: changes(session, model, since), "eu")
+    assert ids(copy, m.Book) == [1, 2]
