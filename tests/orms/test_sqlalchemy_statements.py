@@ -50,7 +50,7 @@ def test_an_unknown_part_is_refused(music, later_sqlalchemy, kind) -> None:
         statement._first = first
         session.execute(statement, execution_options={"compiled_cache": None})
 
-    with pytest.raises(ReplicationError, match=r"uses _first of SQLAlchemy .* Upgrade flocktime"):
+    with pytest.raises(ReplicationError, match=r"does not know \(_first\). Upgrade flocktime"):
         run(m.Book.__table__, 0)
     assert session.execute(sa.select(m.Book.id, m.Book.editor).order_by(m.Book.id)).all() == [(1, None), (3, None)]
     run(m.Book.__table__, "all")
@@ -62,7 +62,7 @@ def test_subqueries_need_a_private_method(music, monkeypatch) -> None:
     """If SQLAlchemy renames the method that keeps loader criteria out of subqueries, a write with a subquery is refused."""
     session, m, _ = music
     monkeypatch.delattr(LoaderCriteriaOption, "_should_include")
-    with pytest.raises(ReplicationError, match="uses a subquery"):
+    with pytest.raises(ReplicationError, match="a subquery"):
         session.execute(sa.delete(m.Author).where(~m.Author.books.any()))
     assert session.execute(sa.delete(m.Book).filter_by(id=3)).rowcount == 1
 
@@ -132,9 +132,41 @@ def test_a_cte_never_writes_twice(music) -> None:
     session.connection(execution_options={"isolation_level": "AUTOCOMMIT"})
     with pytest.raises(ReplicationError, match="Use a transaction"):
         session.execute(statement)
+    unread = log.insert().values(id=7).cte()
+    assert session.execute(sa.update(m.Author).filter_by(id=2).values(nick="b").add_cte(unread)).rowcount == 1
     session.rollback()
     assert session.execute(statement).rowcount == 1
-    assert sorted(session.scalars(log.select())) == [1, 2, 3, 4, 5, 6]
+    assert sorted(session.scalars(log.select())) == [1, 2, 3, 4, 5, 6, 7]
+
+
+@pytest.mark.parametrize("engine_name", ["sqlite"])
+def test_a_bulk_update_that_restores_a_row_is_checked(music) -> None:
+    """It reaches the tombstone, so it cannot give that row a deleted parent."""
+    session, m, _ = music
+    session.execute(sa.delete(m.Author).filter_by(id=2))
+    with pytest.raises(sa.exc.IntegrityError, match="cannot refer to the deleted row"):
+        session.execute(sa.update(m.Book), [{"id": 2, "deleted": False, "editor": 2}])
+
+
+def test_a_plain_model_can_select_from_a_join(base, new_session) -> None:
+    """The models that hide tombstones do not affect its bulk update."""
+    declare(base)
+
+    class Pet(base):
+        __tablename__ = "pets"
+        __mapper_args__ = {"polymorphic_on": "kind", "polymorphic_identity": 0, "with_polymorphic": "*"}  # noqa: RUF012
+        id = mapped_column(sa.Integer, primary_key=True)
+        kind = mapped_column(sa.Integer)
+        age = mapped_column(sa.Integer)
+
+    class Dog(Pet):
+        __tablename__, __mapper_args__ = "dogs", {"polymorphic_identity": 1}
+        id = mapped_column(sa.ForeignKey(Pet.id), primary_key=True)
+
+    session = new_session(base)
+    session.add(Dog(id=1))
+    session.execute(sa.update(Pet), [{"id": 1, "age": 5}])
+    assert session.scalars(sa.select(Pet.age)).all() == [5]
 
 
 def test_a_part_of_a_key_cannot_refer_to_a_tombstone(base, new_session, engine_name) -> None:

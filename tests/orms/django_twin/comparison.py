@@ -152,6 +152,8 @@ def _explain(schema: Schema, call: Call, ours: Effect, plain: Effect) -> Verdict
             return Verdict.TOMBSTONE_PROTECTS
     if type(ours.error) is IntegrityError:
         for reference in _released_references(schema, ours, plain):
+            if not reference.is_nullable:
+                return Verdict.TOMBSTONE_PROTECTS
             if _is_cascaded_by_database(schema, reference.parent):
                 return Verdict.TOMBSTONE_BLOCKS_CASCADE
     raise Difference(f"the error is {ours.error!r} instead of {plain.error!r}")

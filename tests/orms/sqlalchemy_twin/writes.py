@@ -12,6 +12,9 @@ from tests.orms.sqlalchemy_twin.schema import KEYS, LIVE_KEYS, key_values, only_
 class Statement(Queries):
     """Builds and runs one statement of any kind."""
 
+    #: Whether an UPDATE assigns neither a unique column nor a foreign key, which ``from_statement`` does not check.
+    is_simple_update = False
+
     def run(self):
         kinds = ["select", "select", "load", "insert", "insert", *["update"] * 3, *["delete"] * 3, "flush"]
         return getattr(self, self.form("kind", *kinds))()
@@ -115,6 +118,7 @@ class Statement(Queries):
         if self.one_in(4):
             values |= self._parent(table)
             values.pop(self.pick("up_shelf", None), None)  # a part of a composite key
+        self.is_simple_update = len(values) == 1
         if not target.model:  # SQLAlchemy 2.0 could take a name for a column of another model
             values = {table.c[name]: value for name, value in values.items()}
         return self._write(statement.values(values), sources, values)
@@ -177,6 +181,9 @@ class Statement(Queries):
             self.set_options_on_connection()
             synchronize = options["synchronize_session"]
             result = query.update(values, synchronize) if values else query.delete(synchronize)
+        elif form == "from_statement":
+            query = sa.select(target.c.id, target.c.n).from_statement(statement.returning(target.c.id, target.c.n))
+            return Counter(self.execute(query, synchronize_session=False))
         elif form == "returning":
             result = Counter(self.execute(self._returning(statement, target), **options))
         else:
@@ -196,6 +203,8 @@ class Statement(Queries):
             forms.append("legacy")
         if self.dialect.name != "mariadb":  # a stated limit: it has no UPDATE ... RETURNING
             forms += ["returning", "returning", "cte"]
+            if target.model and statement.is_update and self.is_simple_update:
+                forms.append("from_statement")
         if self.dialect.name == "postgresql":
             forms += ["archive", "archive first"]
         return forms
@@ -203,8 +212,9 @@ class Statement(Queries):
     def _returning(self, statement, target):
         other = self.m.Author if target.name == "review" else self.m.Review
         count = sa.select(sa.func.count()).where(other.n >= target.c.n).correlate_except(other).scalar_subquery()
-        cascade_changes_count = statement.is_delete and other is self.m.Review
-        return statement.returning(target.c.id, self.pick(target.c.n, target.c.ref if cascade_changes_count else count))
+        if self.dialect.name == "sqlite" and statement.is_delete and other is self.m.Review:
+            count = target.c.ref  # SQLite does not define whether RETURNING sees the effects of a cascade
+        return statement.returning(target.c.id, self.pick(target.c.n, count))
 
     def _in_form(self, form, statement, target):
         """The statement to execute, and its parameters."""

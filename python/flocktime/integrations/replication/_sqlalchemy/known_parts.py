@@ -66,6 +66,7 @@ def unknown_part(statement: Any) -> str | None:
 def refuse(statement: Any, part: str) -> NoReturn:
     """Raise the error for the result of ``unknown_part``."""
     raise ReplicationError(
-        f"flocktime cannot hide tombstones from this {statement.__visit_name__}(), because it uses {part} of SQLAlchemy "
-        f"{sa.__version__}. Upgrade flocktime, or select the keys with a simpler query and use the rows by key"
+        f"flocktime cannot hide tombstones from this {statement.__visit_name__}(), because it uses a clause of SQLAlchemy "
+        f"{sa.__version__} that flocktime does not know ({part}). "
+        "Upgrade flocktime, or select the keys with a simpler query and use the rows by key"
     )
