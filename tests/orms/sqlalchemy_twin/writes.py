@@ -196,7 +196,10 @@ class Statement(Queries):
         return result, [vars(row).get("n", "expired") if row in self.session else "gone" for row in loaded]
 
     def _forms_of_write(self, statement, target):
-        forms = ["plain", "plain", "plain", "lambda"]
+        forms = ["plain"] * 3
+        # In a lambda, plain SQLAlchemy can keep the parameters that a subquery or CTE in FROM had in an earlier call.
+        if not self.taken & {("source", "subquery"), ("source", "cte"), ("source", "mapped")}:
+            forms.append("lambda")
         if not target.model:
             forms.append("many")
         elif not getattr(statement, "_extra_froms", ()):
