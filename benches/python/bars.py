@@ -5,6 +5,7 @@ from __future__ import annotations
 from dataclasses import dataclass
 from typing import TYPE_CHECKING
 
+from benches.python.interpreter import limit_for
 from benches.python.peers import CLOCK, Found
 from tests.campaigns.common.timing import FLOCKTIME, PURE, TIME_NS
 
@@ -50,8 +51,8 @@ BARS = (
     Bar("now", PURE, 6.0, faster=True),
     Bar("now", PEER, 1.5, faster=True),
     Bar("now", PEER_CLOCK, 1.5, faster=True),
-    Bar("now", TIME_NS.owner, 1.0, aim=True),
-    Bar("update", TIME_NS.owner, 1.0, aim=True),
+    Bar("now", TIME_NS.owner, limit_for(older=1.0, gil=0.8, free_threaded=0.92)),
+    Bar("update", TIME_NS.owner, limit_for(older=1.0, gil=1.0, free_threaded=1.08)),
 )
 
 

@@ -1,7 +1,8 @@
 """The speed and memory of an event buffer, beside a ``queue.SimpleQueue``.
 
 ``push``, ``pop`` and ``drain`` are timed in interleaved blocks with a queue of tuples ``(timestamp, event)``.
-A ``deque`` is listed only for comparison, because it is unbounded and cannot wait.
+A ``deque`` is listed only for comparison, because it is unbounded and cannot wait. Each subject has its own event, because
+without the GIL, a buffer can make the reference counting of an event atomic for all its users.
 
 For a ``pop`` that waits, two threads send one event back and forth. The figure is the CPU time of both threads per hand-over.
 
@@ -26,6 +27,7 @@ from typing import TYPE_CHECKING
 from benches.common.command import run
 from benches.python import buffer_forms as forms
 from benches.python import buffer_memory
+from benches.python.interpreter import limit_for
 from tests.campaigns.common import timing
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.timing import TIMED_BY, Subject, loop_of
@@ -41,8 +43,6 @@ BUFFER, QUEUE, DEQUE = "EventBuffer", "SimpleQueue", "deque"
 CAPACITY, BATCH = 4096, 1000
 BLOCKS, BUDGET_S = 60, 90.0
 MEMORY_MIB = 4.0
-#: The loops of single pushes use this object again and again.
-EVENT = object()
 STAMPED, GIVEN, DELAYED = "push and pop, stamped", "push and pop, timestamp given", "the same with a max_delay"
 WAITING = "push and a pop that waits"
 DRAINED, CONSUMED = f"{BATCH} into a list", f"{BATCH} one after the other, freed"
@@ -59,12 +59,12 @@ class Bar:
 
 
 BARS = (
-    Bar(STAMPED, 0.95),
-    Bar(GIVEN, 1.2),
+    Bar(STAMPED, limit_for(older=0.95, gil=1.0, free_threaded=1.3)),
+    Bar(GIVEN, limit_for(older=1.2, gil=1.62, free_threaded=1.8)),
     Bar(DELAYED, None),
     Bar(BATCHED, None),
     Bar(WAITING, 1.15),
-    Bar(DRAINED, 3.0, faster=True),
+    Bar(DRAINED, limit_for(older=3.0, gil=2.4, free_threaded=0.85), faster=True),
     Bar(CONSUMED, None, faster=True),
 )
 
@@ -104,14 +104,14 @@ def _of_buffer() -> Iterator[Subject]:
         (DELAYED, "buffer.push(event, timestamp)", 60),
     ):
         buffer = EventBuffer(CAPACITY, max_delay=max_delay)
-        loop = loop_of(f"{push}; buffer.pop()", buffer=buffer, event=EVENT, timestamp=Clock().now())
+        loop = loop_of(f"{push}; buffer.pop()", buffer=buffer, event=object(), timestamp=Clock().now())
         yield Subject(operation, BUFFER, loop)
     for operation, take in (
         (DRAINED, f"taken = buffer.drain({BATCH})"),
         (CONSUMED, f"for timestamp, event in buffer.drain({BATCH}): pass"),
     ):
         buffer = EventBuffer(CAPACITY)
-        fill = loop_of("buffer.push(event)", buffer=buffer, event=EVENT)
+        fill = loop_of("buffer.push(event)", buffer=buffer, event=object())
         yield Subject(operation, BUFFER, forms.refilled, (fill, loop_of(take, buffer=buffer), BATCH), BATCH)
     loop = loop_of("buffer.push_many(events); buffer.drain()", buffer=EventBuffer(CAPACITY), events=_batch())
     yield Subject(BATCHED, BUFFER, loop, results=BATCH)
@@ -119,16 +119,16 @@ def _of_buffer() -> Iterator[Subject]:
 
 def _of_queue(owner: str, queue_type: type, put: str, get: str) -> Iterator[Subject]:
     """The same operations on a queue whose methods have the names ``put`` and ``get``."""
-    names = {"event": EVENT, "timestamp": Clock().now(), "time": time, "repeat": repeat}
+    names = {"timestamp": Clock().now(), "time": time, "repeat": repeat}
     for operation, stamp in ((STAMPED, "time.time_ns()"), (GIVEN, "timestamp"), (DELAYED, "timestamp")):
-        loop = loop_of(f"queue.{put}(({stamp}, event)); queue.{get}()", queue=queue_type(), **names)
+        loop = loop_of(f"queue.{put}(({stamp}, event)); queue.{get}()", queue=queue_type(), event=object(), **names)
         yield Subject(operation, owner, loop)
     for operation, take in (
         (DRAINED, f"taken = [queue.{get}() for _ in repeat(None, {BATCH})]"),
         (CONSUMED, f"for _ in repeat(None, {BATCH}): timestamp, event = queue.{get}()"),
     ):
         queue = queue_type()
-        fill = loop_of(f"queue.{put}((timestamp, event))", queue=queue, **names)
+        fill = loop_of(f"queue.{put}((timestamp, event))", queue=queue, event=object(), **names)
         yield Subject(operation, owner, forms.refilled, (fill, loop_of(take, queue=queue, **names), BATCH), BATCH)
     statements = f"for event in events: queue.{put}((time.time_ns(), event))\n[queue.{get}() for _ in events]"
     yield Subject(BATCHED, owner, loop_of(statements, queue=queue_type(), events=_batch(), time=time), results=BATCH)
@@ -144,8 +144,8 @@ def _waiting() -> Iterator[Subject]:
         (QUEUE, SimpleQueue, "outbox.put((time.time_ns(), event))", "inbox.get(timeout=60)"),
     ):
         there, back = make(), make()
-        ask = loop_of(f"{send}; {receive}", outbox=there, inbox=back, event=EVENT, time=time)
-        answer = loop_of(f"{receive}; {send}", outbox=back, inbox=there, event=EVENT, time=time)
+        ask = loop_of(f"{send}; {receive}", outbox=there, inbox=back, event=object(), time=time)
+        answer = loop_of(f"{receive}; {send}", outbox=back, inbox=there, event=object(), time=time)
         yield Subject(WAITING, owner, forms.in_two_threads, (ask, answer), results=2)
 
 

@@ -1,10 +1,13 @@
-"""The CPU time of an event buffer between two cores, beside a ``queue.SimpleQueue`` with ``time.time_ns()``.
+"""The CPU time of a buffer or clock between two cores, beside ``queue.SimpleQueue`` and ``time.time_ns()``.
 
 Each of two threads has its own core, and runs short bursts of calls. The buffer and the queue take turns. A burst counts only if
 both threads began together and neither was preempted, because a thread that runs alone would hide the cost of contention.
 A figure is the median CPU time of both threads per event. With two producers, it excludes removing the events.
 
-Takes 10 s. Needs Linux, two idle cores and free-threaded Python.
+Two threads also call ``now()`` on one clock, beside ``time.time_ns()``. They reach a clock, a buffer or a queue through a local
+variable, except in the cases that name a global variable.
+
+Takes 25 s. Needs Linux, two idle cores and free-threaded Python.
 """
 
 from __future__ import annotations
@@ -13,18 +16,20 @@ import gc
 import os
 import sys
 import time
-from collections.abc import Sequence
+from collections.abc import Mapping, Sequence
 from concurrent.futures import ThreadPoolExecutor
+from operator import length_hint
 from queue import SimpleQueue
 from statistics import median
+from timeit import Timer
 from typing import NamedTuple
 
 from benches.common.command import run
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
-from tests.campaigns.common.timing import Loop, loop_of
+from tests.campaigns.common.timing import Loop, clock_ns, loop_of
 
-from flocktime import EventBuffer
+from flocktime import Clock, EventBuffer
 
 CAPACITY = 10_000
 BURST = range(500)
@@ -32,19 +37,46 @@ BURST = range(500)
 TOLERANCE_NS = 20_000
 #: The fewest undisturbed bursts from which a figure is calculated.
 MIN_BURSTS = 20
+FLOCKTIME, STDLIB = "flocktime", "standard library"
 BACKLOG = "one producer, one consumer with a backlog"
 POLLING = "one producer, one polling consumer"
 PRODUCERS = "two producers"
-#: The most CPU time, relative to the queue.
-LIMITS = {BACKLOG: 1.0, POLLING: 1.0, PRODUCERS: None}
+GLOBAL_BACKLOG = f"{BACKLOG}, global variable"
+GLOBAL_PRODUCERS = f"{PRODUCERS}, global variable"
+NOW = "two threads on one clock"
+GLOBAL_NOW = f"{NOW}, global variable"
+#: The most CPU time, relative to the standard library.
+LIMITS = {
+    BACKLOG: 1.0,
+    GLOBAL_BACKLOG: None,
+    POLLING: 0.6,
+    PRODUCERS: None,
+    GLOBAL_PRODUCERS: None,
+    NOW: None,
+    GLOBAL_NOW: None,
+}
+#: The statements of flocktime and of the standard library, which push, pop, and poll until an event arrives.
+OURS = {
+    "push": "shared.push(None)",
+    "pop": "shared.pop()",
+    "poll": "while not len(shared): pass\nshared.pop()",
+}
+THEIRS = {
+    "push": "shared.put((time.time_ns(), None))",
+    "pop": "shared.get()",
+    "poll": "while not shared.qsize(): pass\nshared.get()",
+}
 
 
 class Loops(NamedTuple):
-    """The ways to use one buffer or queue."""
+    """What the two threads do with one shared object."""
 
-    push: Loop
-    pop: Loop
-    poll: Loop
+    first: Loop
+    second: Loop
+    #: Removes the events that both threads have pushed in a burst.
+    clean_up: Loop | None = None
+    #: Whether an event passes through both threads, and so counts only once.
+    hands_over: bool = False
 
 
 class Burst(NamedTuple):
@@ -71,9 +103,28 @@ class SpinBarrier:
         return self._arrivals[1 - thread] >= self._arrivals[thread]
 
 
-def _loops(queue: object, push: str, pop: str, length: str) -> Loops:
-    statements = [push, pop, f"while not {length}: pass\n{pop}"]
-    return Loops(*(loop_of(statement, queue=queue, time=time) for statement in statements))
+def _loop(statement: str, shared: object, case: str) -> Loop:
+    if not case.endswith("global variable"):
+        return loop_of(statement, shared=shared, time=time)
+    timer = Timer(statement, "import time", timer=clock_ns, globals={"shared": shared})
+    return lambda steps: int(timer.timeit(length_hint(steps)))
+
+
+def _of_queue(case: str, queue: object, statements: Mapping[str, str]) -> Loops:
+    push, pop, poll = (_loop(statements[name], queue, case) for name in ("push", "pop", "poll"))
+    if case.startswith(PRODUCERS):
+        return Loops(push, push, clean_up=pop)
+    if case == POLLING:
+        return Loops(push, poll, hands_over=True)
+    push(BURST)  # the backlog
+    return Loops(push, pop, hands_over=True)
+
+
+def _subjects(case: str) -> dict[str, Loops]:
+    if case.startswith(NOW):
+        ours, theirs = _loop("shared.now()", Clock(), case), _loop("shared.time_ns()", time, case)
+        return {FLOCKTIME: Loops(ours, ours), STDLIB: Loops(theirs, theirs)}
+    return {FLOCKTIME: _of_queue(case, EventBuffer(CAPACITY), OURS), STDLIB: _of_queue(case, SimpleQueue(), THEIRS)}
 
 
 def _timed(loop: Loop) -> Burst:
@@ -82,11 +133,9 @@ def _timed(loop: Loop) -> Burst:
     return Burst(start_ns, cpu_ns, time.perf_counter_ns() - start_ns - cpu_ns)
 
 
-def _bursts(thread: int, case: str, loops: Loops, barrier: SpinBarrier, seconds: float) -> list[Burst]:
-    """Run bursts for ``seconds`` after both threads have started. Thread 0 always pushes."""
-    loop = loops.push
-    if thread == 1:
-        loop = {BACKLOG: loops.pop, POLLING: loops.poll, PRODUCERS: loops.push}[case]
+def _bursts(thread: int, loops: Loops, barrier: SpinBarrier, seconds: float) -> list[Burst]:
+    """Run bursts for ``seconds`` after both threads have started."""
+    loop = loops.first if thread == 0 else loops.second
     bursts = []
     try:
         os.sched_setaffinity(0, [sorted(os.sched_getaffinity(0))[thread]])
@@ -94,21 +143,21 @@ def _bursts(thread: int, case: str, loops: Loops, barrier: SpinBarrier, seconds:
         deadline = time.monotonic() + seconds
         while time.monotonic() < deadline and barrier.wait(thread):
             bursts.append(_timed(loop))
-            if case == PRODUCERS:
+            if loops.clean_up is not None:
                 barrier.wait(thread)
-                loops.pop(BURST)
+                loops.clean_up(BURST)
     finally:
         barrier.is_closed = True
     return bursts
 
 
-def _costs(case: str, loops: Loops, seconds: float) -> list[float]:
+def _costs(loops: Loops, seconds: float) -> list[float]:
     """The nanoseconds per event of each undisturbed burst."""
     barrier = SpinBarrier()
     with ThreadPoolExecutor(1) as first, ThreadPoolExecutor(1) as second:
-        pushing = first.submit(_bursts, 0, case, loops, barrier, seconds)
-        beside = second.submit(_bursts, 1, case, loops, barrier, seconds)
-    events = 2 * len(BURST) if case == PRODUCERS else len(BURST)
+        pushing = first.submit(_bursts, 0, loops, barrier, seconds)
+        beside = second.submit(_bursts, 1, loops, barrier, seconds)
+    events = len(BURST) if loops.hands_over else 2 * len(BURST)
     return [
         (one.cpu_ns + other.cpu_ns) / events
         for one, other in zip(pushing.result(), beside.result(), strict=True)
@@ -117,20 +166,11 @@ def _costs(case: str, loops: Loops, seconds: float) -> list[float]:
 
 
 def _add_case(table: Table, case: str, turns: int, seconds: float) -> None:
-    subjects = {
-        "EventBuffer": _loops(EventBuffer(CAPACITY), "queue.push(None)", "queue.pop()", "len(queue)"),
-        "SimpleQueue": _loops(SimpleQueue(), "queue.put((time.time_ns(), None))", "queue.get()", "queue.qsize()"),
-    }
-    for loops in subjects.values():
-        # A buffer gets its final reference counting only after it has accepted as many events as its capacity.
-        loops.push(range(CAPACITY))
-        loops.pop(range(CAPACITY))
-        if case == BACKLOG:
-            loops.push(BURST)
+    subjects = _subjects(case)
     costs: dict[str, list[float]] = {name: [] for name in subjects}
     for _ in range(turns):
         for name, loops in subjects.items():
-            costs[name] += _costs(case, loops, seconds)
+            costs[name] += _costs(loops, seconds)
     for name, found in costs.items():
         if len(found) < MIN_BURSTS:
             raise HarnessError(
@@ -138,7 +178,7 @@ def _add_case(table: Table, case: str, turns: int, seconds: float) -> None:
             )
         table.add(f"{case}: {name}", median(found), "ns")
         table.add("  undisturbed bursts", len(found))
-    table.add(f"{case}: relative", median(costs["EventBuffer"]) / median(costs["SimpleQueue"]), most=LIMITS[case])
+    table.add(f"{case}: relative", median(costs[FLOCKTIME]) / median(costs[STDLIB]), most=LIMITS[case])
 
 
 def measure(turns: int, seconds: float) -> Table:
@@ -146,7 +186,7 @@ def measure(turns: int, seconds: float) -> Table:
     has_gil = sys.version_info < (3, 13) or sys._is_gil_enabled()
     if has_gil or sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2:
         raise HarnessError("the threads cannot run in parallel: use free-threaded Python on Linux, with two cores")
-    table = Table("buffer_threads", "an event buffer between two cores", {"turns": turns, "seconds": seconds})
+    table = Table("buffer_threads", "a buffer or a clock between two cores", {"turns": turns, "seconds": seconds})
     gc.disable()  # Otherwise each timed loop would enable the collector again while the other thread is still timed.
     try:
         for case in LIMITS:

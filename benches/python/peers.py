@@ -129,12 +129,15 @@ def _accordsync(owner: str, accordsync: Any) -> list[Subject]:
     ]
 
 
+def _uuid7_only(owner: str, module: Any) -> list[Subject]:
+    loop = loop_of("module.uuid7()", module=module)
+    return [Subject("now", owner, loop, note="a UUIDv7: milliseconds, counter, random bits")]
+
+
 def _uuid7(owner: str, module: Any) -> list[Subject]:
     a, b = module.uuid7(), module.uuid7()
     return [
-        Subject(
-            "now", owner, loop_of("module.uuid7()", module=module), note="a UUIDv7: milliseconds, counter, random bits"
-        ),
+        *_uuid7_only(owner, module),
         Subject("less", owner, loop_of("a < b", a=a, b=b)),
         Subject("equal", owner, loop_of("a == b", a=a, b=b)),
         Subject("hash", owner, loop_of("hash(a)", a=a)),
@@ -147,4 +150,6 @@ PEERS = (
     Peer("accordsync-core", "accordsync_core", CLOCK, _accordsync),
     Peer("uuid-utils", "uuid_utils", GENERATOR, _uuid7),
     Peer("uuid7-rs", "uuid7_rs", GENERATOR, _uuid7),
+    Peer("c-uuid-v7", "c_uuid_v7", GENERATOR, _uuid7_only),
+    Peer("fastuuidv7", "fastuuidv7", GENERATOR, _uuid7_only),
 )

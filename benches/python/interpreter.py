@@ -1,0 +1,15 @@
+"""Limits that depend on the kind of interpreter. Its standard library is the baseline, and differs greatly in speed."""
+
+from __future__ import annotations
+
+import sys
+import sysconfig
+
+__all__ = ["limit_for"]
+
+
+def limit_for(*, older: float, gil: float, free_threaded: float) -> float:
+    """Select a limit. ``older`` was set on CPython 3.11, and the others on an optimised CPython 3.14."""
+    if sysconfig.get_config_var("Py_GIL_DISABLED"):
+        return free_threaded
+    return gil if sys.version_info >= (3, 14) else older
