@@ -17,6 +17,7 @@ REFERENCE = Path(__file__).parents[2] / "docs/reference/tables.md"
 KEYS = 1000
 ROWS = """SELECT seq_tup_read + (SELECT sum(idx_tup_read) FROM pg_stat_user_indexes WHERE relname = 'results')
     FROM pg_stat_user_tables"""
+SEARCHES = "SELECT idx_scan FROM pg_stat_user_tables"
 PAGES = "SELECT heap_blks_read + heap_blks_hit + idx_blks_read + idx_blks_hit FROM pg_statio_user_tables"
 
 
@@ -63,6 +64,15 @@ def test_an_index_on_a_bound_is_not_used_for_a_pane(database, store, column, key
     reads = [reads_of(database, ROWS, lambda panes=panes: store(table, panes)) / KEYS for panes in (new, grown)]
     print("rows per pane:", *reads)
     assert max(reads) <= 5
+
+
+def test_a_new_row_needs_one_search(database):
+    """When a window closes, ``follow`` searches the primary key about once for each row, not three times."""
+    table = database.table()
+    follow(table, [pane(key) for key in range(KEYS)])
+    searches = reads_of(database, SEARCHES, lambda: follow(table, [pane(key, 1) for key in range(KEYS)]))
+    assert len(database.rows()) == 2 * KEYS
+    assert searches < 1.5 * KEYS
 
 
 def test_a_write_does_not_read_deleted_rows(database):

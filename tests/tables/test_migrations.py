@@ -10,11 +10,10 @@ from flocktime.stream._table.statements import columns
 from tests.tables.claiming import claimed, create
 from tests.tables.operating import migrate
 from tests.tables.storage import pane
+from tests.tables.watching import WAITING_FOR_US
 from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
-
-WAITING_FOR_US = "SELECT pid FROM pg_locks WHERE NOT granted AND pg_backend_pid() = ANY (pg_blocking_pids(pid))"
 
 
 def store_many_rows(progress):
