@@ -3,7 +3,7 @@
 The engines read the same topic in turns, and must store the same rows. The limits apply to the median ratio of CPU times, for
 the collector and PostgreSQL together.
 
-Takes 5 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the packages in benches/comparison/kafka_to_postgres/README.md.
+Takes 7 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the packages in benches/comparison/kafka_to_postgres/README.md.
 """
 
 from __future__ import annotations
@@ -28,10 +28,17 @@ if TYPE_CHECKING:
 HERE = Path(__file__).parent
 PEERS = ["pathway", "bytewax", "quix"]
 ENGINES = ["loop", "flocktime", *PEERS]
-#: These engines take the longest, and no limit depends on them.
-FIRST_TURN_ONLY = {"bytewax", "quix"}
+#: These engines take the longest, and no limit depends on them. They run only in the first turn of the smaller shapes.
+SLOW_ENGINES = {"bytewax", "quix"}
+SMALLER_SHAPES = {"usual", "tenfold"}
 #: The highest acceptable CPU time of flocktime, by shape and by the engine that it is compared with.
-LIMITS = {("usual", "loop"): 1.53, ("tenfold", "loop"): 3.1, ("usual", "pathway"): 1.0}
+LIMITS = {
+    ("usual", "loop"): 1.53,
+    ("usual", "pathway"): 0.66,
+    ("tenfold", "loop"): 3.1,
+    ("tenfold", "pathway"): 0.9,
+    ("keys", "pathway"): 1.05,
+}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -62,8 +69,9 @@ def measure(engines: str, shapes: str, messages: int, turns: int, restarts: int)
     with running(os.environ["KAFKA_JARS"]) as servers:
         for shape in shape_names:
             backlog = Backlog(servers, shape, messages)
-            costs = _take_turns(backlog, shape, engine_names, turns)
-            for engine in engine_names:
+            running_engines = [each for each in engine_names if shape in SMALLER_SHAPES or each not in SLOW_ENGINES]
+            costs = _take_turns(backlog, shape, running_engines, turns)
+            for engine in running_engines:
                 _add_costs(table, f"{shape}: {engine}", costs[engine])
                 if restarts > 0 and engine != "loop":
                     seconds = median(restart_seconds(servers, shape, engine) for _ in range(restarts))
@@ -102,7 +110,7 @@ def _take_turns(backlog: Backlog, shape: str, engines: list[str], turns: int) ->
             print(
                 f"{shape}, turn {turn}: {engine} {cost.collector_us:.1f} + {cost.postgres_us:.1f} us", file=sys.stderr
             )
-        engines = [engine for engine in reversed(engines) if engine not in FIRST_TURN_ONLY]
+        engines = [engine for engine in reversed(engines) if engine not in SLOW_ENGINES]
     return costs
 
 

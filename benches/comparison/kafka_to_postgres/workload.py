@@ -29,7 +29,12 @@ class Shape(NamedTuple):
         return [f"device-{key}" for key in range(partition, self.keys, self.partitions)]
 
 
-SHAPES = {"usual": Shape(1000, 4), "tenfold": Shape(10_000, 40)}
+SHAPES = {
+    "usual": Shape(1000, 4),
+    "tenfold": Shape(10_000, 40),
+    "keys": Shape(100_000, 40),
+    "partitions": Shape(100_000, 400),
+}
 
 
 def make_readings(shape: Shape, count: int, first_ms: int) -> list[Event]:
