@@ -40,6 +40,16 @@ def test_applied_is_below_every_open_message() -> None:
     assert buffer.applied == {"a": 4}
 
 
+def test_a_push_after_done_keeps_the_waiting_messages() -> None:
+    """A consumer that lags behind its log loses no message."""
+    buffer = CausalBuffer()
+    for position in (1, 2, 3):
+        buffer.push(position, "a", position)
+    buffer.done(take(buffer))
+    buffer.push(4, "a", 4)
+    assert handle_all(buffer) == [2, 3, 4]
+
+
 def test_logs_may_skip_numbers() -> None:
     """A number that the log has passed counts as applied, because a log arrives in order."""
     buffer = CausalBuffer()
@@ -485,6 +495,16 @@ def test_claims_that_never_come_are_forgotten() -> None:
         assert len(handle_all(buffer, number)) == 1
     assert len(buffer._missed) == 10_000
     assert len(buffer._waits.positions) <= 1_000
+
+
+def test_messages_that_timed_out_are_forgotten() -> None:
+    """Memory does not grow while one dependency never arrives, although some message always waits for it."""
+    buffer, delivered = CausalBuffer(max_wait=5), 0
+    for number in range(3_000):
+        buffer.push(None, f"log{number % 20}", number // 20 + 1, after=past(dead=1), now=number)
+        delivered += len(handle_all(buffer, number))
+    assert 2_990 < delivered < 3_000
+    assert len(buffer._waits.positions["dead"]) < 1_500
 
 
 # Restarts and misuse.

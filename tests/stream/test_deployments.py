@@ -211,6 +211,16 @@ def test_a_renamed_aggregate_continues() -> None:
     assert [pane.value for pane in run.panes([])] == [{"visits": 1}] * 2
 
 
+def test_a_restored_session_closes_on_time_with_a_new_lateness() -> None:
+    """The on-time pane of an open session does not wait for the lateness."""
+    stream = fs.Stream(time="at", arrival="at", unit="s", max_delay=1)
+    run = stream.window(fs.Session(10), lateness=100).agg(n=fs.count()).start()
+    run.feed([{"at": 0}])
+    run = stream.window(fs.Session(10), lateness=200).agg(n=fs.count()).start(state=run.save())
+    assert run.tick(10) == []
+    assert [pane.kind for pane in run.tick(12)] == ["on-time"]
+
+
 @dataclass(frozen=True)
 class Shop:
     name: str

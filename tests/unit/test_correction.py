@@ -32,6 +32,16 @@ def test_a_new_clock_jumps_and_a_synchronised_one_never_goes_back() -> None:
     assert (result.jump_us, result.slew_ppm) == (0.0, -500.0)
 
 
+@pytest.mark.parametrize(
+    ("synchronised", "offset_us", "jumps"),
+    [(True, 120_000.0, False), (True, 130_000.0, True), (False, 900.0, False), (False, 1_100.0, True)],
+)
+def test_the_thresholds_of_a_jump(synchronised: bool, offset_us: float, jumps: bool) -> None:
+    """A synchronised clock jumps if it is more than 128 ms behind. For a new clock, the threshold is 1 ms."""
+    result = correction(votes(offset_us, offset_us, offset_us, offset_us), synchronised=synchronised)
+    assert bool(result.jump_us) == jumps
+
+
 def test_a_jump_needs_a_quorum() -> None:
     """Two clocks that are far apart do not show which one is right."""
     assert correction(votes(HOUR_US), synchronised=False) == Correction(
