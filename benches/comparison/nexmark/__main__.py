@@ -1,9 +1,9 @@
-"""The CPU time of stream windows relative to Bytewax, on seven Nexmark queries and the Yahoo benchmark.
+"""The CPU time of stream windows relative to Bytewax, on ten Nexmark queries and the Yahoo benchmark.
 
 The engines run alternately on the same dictionaries, and the figure is the median ratio of their CPU times. Every result must
 equal DuckDB's.
 
-Takes 2 min. Needs benches/comparison/nexmark/requirements.txt.
+Takes 3 min. Needs benches/comparison/nexmark/requirements.txt.
 """
 
 from __future__ import annotations
@@ -30,7 +30,19 @@ if TYPE_CHECKING:
 
 REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 #: The highest acceptable CPU time of each query, relative to Bytewax.
-LIMITS = {"q5": 0.2, "q7": 0.75, "q11": 0.3, "q12": 0.16, "q15": 1.0, "q16": 1.05, "q17": 0.55, "yahoo": 0.75}
+LIMITS = {
+    "q4": 0.65,
+    "q5": 0.2,
+    "q7": 0.75,
+    "q8": 1.7,
+    "q9": 0.65,
+    "q11": 0.3,
+    "q12": 0.16,
+    "q15": 1.0,
+    "q16": 1.05,
+    "q17": 0.55,
+    "yahoo": 0.75,
+}
 
 
 def main(arguments: Sequence[str] | None = None) -> int:

@@ -8,7 +8,21 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Any
 
 import bytewax.operators as op
-from benches.comparison.nexmark.workload import DAY_MS, HIGH, LOW, MAX_DELAY_S, campaign, hottest, is_view, minute
+from benches.comparison.nexmark.workload import (
+    AUCTION_GAP_S,
+    DAY_MS,
+    HIGH,
+    LOW,
+    MAX_DELAY_S,
+    campaign,
+    hottest,
+    is_auction_or_bid,
+    is_person_or_auction,
+    is_view,
+    mean_by_category,
+    minute,
+    winner,
+)
 from bytewax.dataflow import Dataflow
 from bytewax.operators.windowing import EventClock, SessionWindower, SlidingWindower, TumblingWindower, fold_window
 from bytewax.testing import TestingSink, TestingSource, run_main
@@ -61,6 +75,10 @@ def _bidder(bid: Record) -> str:
     return str(bid["bidder"])
 
 
+def _person(event: Record) -> str:
+    return str(event["person"])
+
+
 class Visitors:
     """The state of q15 and q16. Each list has an item for low, middle and high prices."""
 
@@ -111,6 +129,10 @@ class Prices:
         return count, *self.bids, self.min, self.max, self.sum / count, self.sum
 
 
+def q4(events: list[Record]) -> list[Row]:
+    return mean_by_category(q9(events))
+
+
 def q5(bids: list[Record]) -> list[Row]:
     windows = _fold(bids, SlidingWindower(timedelta(seconds=10), timedelta(seconds=2), ZERO), by=_auction)
     return hottest([(key, number * 2_000, count) for key, (number, count) in windows])
@@ -121,6 +143,26 @@ def q7(bids: list[Record]) -> list[Row]:
         return max(top, (bid["price"], bid["auction"], bid["bidder"]))
 
     return [(key, number * 10_000, top) for key, (number, top) in _fold(bids, TEN_SECONDS, create=tuple, add=add)]
+
+
+def q8(events: list[Record]) -> list[Row]:
+    def add(kinds: set[str], event: Record) -> set[str]:
+        kinds.add(event["kind"])
+        return kinds
+
+    windows = _fold(events, TEN_SECONDS, by=_person, create=set, add=add, only=is_person_or_auction)
+    return [(key, number * 10_000) for key, (number, kinds) in windows if len(kinds) == 2]
+
+
+def q9(events: list[Record]) -> list[Row]:
+    def add(session: list[Record], event: Record) -> list[Record]:
+        session.append(event)
+        return session
+
+    windower = SessionWindower(timedelta(seconds=AUCTION_GAP_S))
+    windows = _fold(events, windower, by=_auction, create=list, add=add, only=is_auction_or_bid)
+    winners = [winner(session) for _, (_, session) in windows]
+    return [row for row in winners if row is not None]
 
 
 def q11(bids: list[Record]) -> list[Row]:
@@ -159,7 +201,7 @@ def yahoo(events: list[Record]) -> list[Row]:
     return [(key, number * 10_000, count) for key, (number, count) in windows]
 
 
-QUERIES = {query.__name__: query for query in (q5, q7, q11, q12, q15, q16, q17, yahoo)}
+QUERIES = {query.__name__: query for query in (q4, q5, q7, q8, q9, q11, q12, q15, q16, q17, yahoo)}
 
 
 def run(query: str, records: list[Record]) -> list[Row]:

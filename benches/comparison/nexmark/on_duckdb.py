@@ -24,13 +24,23 @@ TEN_SECONDS = "ms // 10000 * 10000"
 DAY = f"ms // {DAY_MS} * {DAY_MS}"
 BIDS = _by_price("count(*)")
 VISITORS = f"{_by_price('count(DISTINCT bidder)')}, {_by_price('count(DISTINCT auction)')}"
+WINNERS = """
+    SELECT auction, item.category, bid.price, bid.ms
+    FROM records AS item JOIN records AS bid USING (auction)
+    WHERE item.kind = 'auction' AND bid.kind = 'bid' AND bid.ms BETWEEN item.ms AND item.expires
+    QUALIFY row_number() OVER (PARTITION BY auction ORDER BY bid.price DESC, bid.ms) = 1"""
 
 QUERIES = {
+    "q4": f"SELECT category, sum(price) / count(*) FROM ({WINNERS}) GROUP BY 1",
     "q5": """
         SELECT auction, (ms // 2000 - back) * 2000 AS start, count(*) AS bids
         FROM records, range(5) AS slices(back)
         GROUP BY 1, 2 QUALIFY bids = max(bids) OVER (PARTITION BY start)""",
     "q7": f"SELECT NULL, {TEN_SECONDS}, max((price, auction, bidder)) FROM records GROUP BY 2",
+    "q8": f"""
+        SELECT person, {TEN_SECONDS} FROM records WHERE kind = 'person'
+        INTERSECT SELECT person, {TEN_SECONDS} FROM records WHERE kind = 'auction'""",
+    "q9": WINNERS,
     "q11": """
         WITH gaps AS (SELECT *, ms - lag(ms, 1, 0) OVER (PARTITION BY bidder ORDER BY ms) AS gap FROM records),
         visits AS (SELECT *, count_if(gap >= 10000) OVER (PARTITION BY bidder ORDER BY ms) AS visit FROM gaps)
