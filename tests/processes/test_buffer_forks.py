@@ -3,9 +3,11 @@
 from __future__ import annotations
 
 import asyncio
+import gc
 import os
 import resource
 import threading
+import weakref
 from collections.abc import Callable
 from pathlib import Path
 from typing import Any
@@ -102,6 +104,43 @@ def test_only_the_first_call_in_a_child_allocates(tmp_path: Path) -> None:
 
     (faults,) = forked([child], tmp_path)
     assert faults < 1_000, "several calls have allocated a new buffer"
+
+
+def test_the_first_push_touches_little_of_the_reserved_memory(tmp_path: Path) -> None:
+    """A large buffer uses memory only as it fills. The test forks, so that no other thread causes page faults."""
+
+    def faults_of_a_new_buffer(capacity: int) -> int:
+        before = resource.getrusage(resource.RUSAGE_SELF).ru_minflt
+        EventBuffer(capacity).push("first")
+        return resource.getrusage(resource.RUSAGE_SELF).ru_minflt - before
+
+    def child() -> int:
+        faults_of_a_new_buffer(1)  # The first call copies the pages that the child shares with its parent.
+        return faults_of_a_new_buffer(2**21)
+
+    (faults,) = forked([child], tmp_path)
+    assert faults < 1_000
+
+
+def test_a_cycle_through_an_inherited_buffer_is_collected(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The garbage collector also sees the events that were pushed after the fork."""
+    inherited: list[EventBuffer] = []
+
+    def grandchild() -> bool:
+        buffer = inherited.pop()
+        buffer.push(buffer)
+        reference = weakref.ref(buffer)
+        del buffer
+        gc.collect()
+        return reference() is None
+
+    def child() -> list[bool]:
+        # `forked` hides all existing objects from the garbage collector. The second fork must not hide the buffer.
+        monkeypatch.setattr(gc, "freeze", lambda: None)
+        inherited.append(EventBuffer(2))
+        return forked([grandchild], tmp_path)
+
+    assert forked([child], tmp_path) == [[True]]
 
 
 def test_a_child_starts_with_an_open_buffer(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ from typing import Any
 
 import pytest
 
-from flocktime import EventBuffer, Timestamp
+from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.events import BufferClosed, BufferFull, ClockWentBack, LateEvent, MixedTimestamps
 from tests.buffers import adds_up, events, manual_buffer
 from tests.stamps import MAX_NODE, NOW_US, stamp
@@ -87,6 +87,23 @@ def test_issued_timestamps_among_given_ones() -> None:
     buffer.push_many(["even later"])
     assert own == stamp(NOW_US, node=1)
     assert events(buffer.drain()) == ["now", "later", "even later"]
+
+
+def test_a_push_that_loses_a_race_keeps_the_batch_in_order() -> None:
+    """The clock's source pushes an event whose timestamp lies between those of the outer push's two attempts."""
+    between, readings = stamp(NOW_US + 5), 0
+
+    def source() -> int:
+        nonlocal readings
+        readings += 1
+        if readings > 1:
+            return (NOW_US + 10) * 1000
+        buffer.push("inner", between)
+        return NOW_US * 1000
+
+    buffer = EventBuffer(5, clock=Clock(source=source), max_delay=DELAY_S)
+    returned = buffer.push("outer")
+    assert buffer.drain() == sorted([(between, "inner"), (returned, "outer")])
 
 
 def test_the_watermark_trails_the_clock() -> None:
