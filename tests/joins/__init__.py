@@ -1,0 +1,1 @@
+"""The recipes of the guide to joins, compared with DuckDB."""
