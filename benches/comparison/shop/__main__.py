@@ -99,7 +99,7 @@ def _compare_on_kafka(table: Table, events: list[Event], turns: int) -> None:
     ):
         from benches.comparison.shop import trials
 
-        _take_turns(table, events, trials.on_kafka(events, broker), turns, set(trials.TABLES))
+        _take_turns(table, events, trials.on_kafka(events, broker), turns, {trials.TABLES})
 
 
 def _take_turns(

@@ -30,11 +30,8 @@ def in_process(events: list[Event]) -> Prices:
     return {each.event["id"]: each.event["cents"] for each in recipes.with_prices(merged, {})}
 
 
-def on_kafka(address: str, topic: str, orders: int, commit: str) -> tuple[Prices, float]:
-    """Store a topic in an SQLite file until it has so many orders. Returns their prices, and the CPU seconds.
-
-    ``commit`` is what one SQLite transaction contains: a ``"pane"``, or a ``"batch"`` of panes.
-    """
+def on_kafka(address: str, topic: str, orders: int) -> tuple[Prices, float]:
+    """Store a topic in an SQLite file until it has so many orders. Returns their prices, and the CPU seconds."""
     from flocktime.stream.kafka import results  # The other join must work without confluent-kafka.
 
     start = process_time()
@@ -44,11 +41,7 @@ def on_kafka(address: str, topic: str, orders: int, commit: str) -> tuple[Prices
         query = recipe["stream"].window(fs.Tumbling(1), by="product").agg(rows=fs.collect(recipe["row"]))
         with closing(recipe["database"]) as database:
             for _, panes in results(query, config, topic, aside=recipe["store_late"]):
-                if commit == "batch":
-                    recipe["store"](row for pane in panes for row in pane.value["rows"])
-                else:
-                    for pane in panes:
-                        recipe["store"](pane.value["rows"])
+                recipe["store"](row for pane in panes for row in pane.value["rows"])
                 [[stored]] = database.execute("SELECT count(*) FROM placed")
                 if stored == orders:
                     break

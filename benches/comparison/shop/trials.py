@@ -24,7 +24,7 @@ Trial = Callable[[], tuple[Prices, float]]
 
 LOOKUP = "flocktime, in process"
 EXACT_BYTEWAX = "Bytewax, flocktime's timestamps"
-TABLES = {"flocktime, a commit per pane": "pane", "flocktime, a commit per batch": "batch"}
+TABLES = "flocktime, on Kafka"
 #: The field for the message timestamps, and the topics of the orders and the prices. If two timestamps are equal, Quix Streams
 #: first reads the topic whose name sorts first.
 QUIX = {
@@ -51,8 +51,7 @@ def on_kafka(events: list[Event], broker: Broker) -> dict[str, Trial]:
     prices = of_kind(events, "price")
     trials: dict[str, Trial] = {}
     _fill_topic(broker, "events", events, "arrival_ms")
-    for name, commit in TABLES.items():
-        trials[name] = partial(_in_child, on_flocktime.on_kafka, broker.address, "events", len(orders), commit)
+    trials[TABLES] = partial(_in_child, on_flocktime.on_kafka, broker.address, "events", len(orders))
     for name, (time, order_topic, price_topic) in QUIX.items():
         _fill_topic(broker, order_topic, orders, time)
         _fill_topic(broker, price_topic, prices, time)
