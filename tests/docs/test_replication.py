@@ -97,6 +97,45 @@ def test_replication_over_http(tmp_path: Path) -> None:
                 server.kill()
 
 
+JSON_COLUMN = r"""
+import fastapi, httpx
+from fastapi.testclient import TestClient
+from sqlalchemy import update
+
+app = fastapi.FastAPI()
+{fragment}
+def fetch(model, since):
+    return TestClient(app).get("/changes", params=dict(model=model.__name__, since=since)).json()
+
+engine, us = create_engine("sqlite:///eu.db"), Session(create_engine("sqlite://"))
+eu = Session(engine)
+for session in (eu, us):
+    Base.metadata.create_all(session.bind)
+whole, cut = dict(_sale_price=3), "\ud83d"
+eu.add(Note(text=whole))
+eu.commit()
+
+def fetch_without_keys(model, since):
+    return fastapi.encoders.jsonable_encoder(changes(eu, model, since))
+
+pull(us, [Note], fetch_without_keys, source="eu")
+assert us.scalars(select(Note.text)).all() == [dict()]
+us.commit()
+eu.execute(update(Note).values(text=Note.text))
+eu.add(Note(text=cut))
+eu.commit()
+pull(us, [Note], fetch, source="eu")
+assert sorted(us.scalars(select(Note.text)), key=repr) == [cut, whole]
+"""
+
+
+def test_the_endpoint_keeps_json_unchanged(tmp_path: Path) -> None:
+    """It sends half an emoji and keys that FastAPI's encoder drops. Assigning a column again restores such keys."""
+    model = "from sqlalchemy import JSON\n" + first_model().replace("String(100)", "JSON")
+    program = model + JSON_COLUMN.format(fragment=source("guide/replication.md", "def get_changes"))
+    run_python("-c", program, cwd=tmp_path)
+
+
 DJANGO_PROJECT = """
 import django, httpx
 from django.conf import settings

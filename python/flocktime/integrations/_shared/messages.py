@@ -15,7 +15,7 @@ from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared import notices, unconnected
-from flocktime.integrations._shared.callers import text_of
+from flocktime.integrations._shared.callers import Address, text_of
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted
 from flocktime.integrations._shared.own_hosts import stranger, warn_of_stranger
@@ -96,13 +96,20 @@ def accept(
     if response.get() is not None:
         response.set(None)  # the previous request of this thread had no access line
     if values and (address := stranger(sender, forwarded)) is not None:
-        if not is_own(values):
-            warn_of_stranger(address)
-        ignored.set(tuple(map(text_of, values)))
-        untrusted.extend(_parsed(values))
+        ignore(values, address)
         return None
     received = _merge(values, sender, takes_epochs=False)
     return received if values else None
+
+
+def ignore(values: Sequence[object], address: Address) -> None:
+    """Report the header of a request from a public address, and keep it from our propagator and from outgoing messages."""
+    if not is_own(values):
+        warn_of_stranger(address)
+    ignored.set(tuple(map(text_of, values)))
+    timestamps = _parsed(values)
+    if not untrusted or timestamps != [untrusted[-1]]:  # ``instrument`` and a middleware may both see the request
+        untrusted.extend(timestamps)
 
 
 def is_own(values: Sequence[object]) -> bool:

@@ -86,7 +86,7 @@ def warn_of_stranger(address: Address) -> None:
         logger().warning(
             "ignored the timestamp of a request from the public address %s, so events may be out of order. If that address is "
             "yours, pass its network in instrument(hosts=[...]). If one of your services forwards its caller's address, add the "
-            "explicit middleware here",
+            "explicit middleware here, without private_only",
             clean(str(address)),
         )
 

@@ -34,6 +34,7 @@ class FlocktimeMiddleware:
     header never fails a request.
 
     Set ``FLOCKTIME_PRIVATE_ONLY = True`` to trust only callers in private networks, as ``flocktime.instrument`` does.
+    With the clock of ``instrument``, the networks in its ``hosts`` count as private too.
 
     While the clock cannot issue timestamps (``LeaseExpired``, ``NotReady``), the middleware responds with status 503 and
     ``Retry-After``, without calling the application.
