@@ -69,3 +69,23 @@ def test_it_is_an_entry_point() -> None:
         pytest.skip("flocktime runs from the source tree")
     points = [point for point in installed.entry_points if point.group == "pytest11"]
     assert [(point.name, point.value) for point in points] == [("flocktime", "flocktime.testing.plugin")]
+
+
+def test_modules_are_removed_after_the_plugin_has_loaded() -> None:
+    """After ``pytest --cov=app.worker`` has removed new modules, buffer errors are caught and requests do not fail."""
+    program = """
+import sys, flocktime.testing.plugin
+before = set(sys.modules)
+from flocktime import EventBuffer, instrument
+instrument()
+for name in set(sys.modules) - before:
+    del sys.modules[name]
+
+import http.client, socket, pytest
+from flocktime.events import BufferEmpty
+with pytest.raises(BufferEmpty):
+    EventBuffer(1).pop(timeout=0)
+with socket.create_server(("127.0.0.1", 0)) as server:
+    http.client.HTTPConnection(*server.getsockname()).request("GET", "/")
+"""
+    run_python("-c", program, env=environment())

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import copy
+import operator
 import pickle
 import re
 import weakref
@@ -12,6 +13,7 @@ from typing import Any
 
 import pytest
 
+import flocktime
 from flocktime import Clock, EventBuffer, InvalidTimestamp, Timestamp
 from flocktime._common.arguments import integer, seconds
 from flocktime.testing import ManualSource
@@ -275,3 +277,10 @@ def test_settings_that_are_still_text_are_shown() -> None:
     for name in ("max_drift", "epoch"):
         with pytest.raises(TypeError, match=f"{name} must be .*, not str '500ms'"):
             Clock(**{name: "500ms"})  # type: ignore[arg-type]
+
+
+def test_the_options_of_a_compiled_caller_stay_unchanged() -> None:
+    """Like a program built with Nuitka, ``methodcaller`` of Python 3.11 passes its own dictionary to each call."""
+    create = operator.methodcaller("Clock", node=7, epoch=2)
+    clocks = [create(flocktime), create(flocktime)]
+    assert [(clock.node, clock.epoch) for clock in clocks] == [(7, 2), (7, 2)]

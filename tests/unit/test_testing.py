@@ -2,12 +2,13 @@
 
 from __future__ import annotations
 
+import pickle
 from datetime import UTC, datetime
 
 import pytest
 
 from flocktime import Clock
-from flocktime.testing import ManualSource
+from flocktime.testing import ManualSource, SkewedSource
 from flocktime.testing.plugin import NODE, START_US
 from tests.stamps import NOW_US, stamp
 
@@ -37,3 +38,9 @@ def test_every_test_has_its_own(_time: int, manual_clock: Clock, manual_source: 
     assert manual_source() == START_US * 1000
     manual_clock.now()
     manual_source.advance(10)
+
+
+@pytest.mark.parametrize("kind", [ManualSource, SkewedSource])
+def test_the_class_of_a_source_can_be_pickled(kind: type) -> None:
+    """A test can pass it to a worker process as a factory."""
+    assert pickle.loads(pickle.dumps(kind)) is kind

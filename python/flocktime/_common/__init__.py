@@ -2,6 +2,10 @@
 
 from __future__ import annotations
 
+from flocktime._common.eager_imports import keep_imports_eager
+
+keep_imports_eager()
+
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from typing import Any, Self

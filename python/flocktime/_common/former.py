@@ -26,7 +26,8 @@ def keep_names(module: dict[str, Any]) -> None:
         module[name].__spec__ = type(__spec__)(path, None)  # ``find_spec`` raises for a module without one
         vars(module[name])["__getattr__"] = _finder(path, present)
     for name in {path.split(".")[-2] for path in ATTRIBUTES if path.rsplit(".", 2)[0] == home}:
-        _keep_attributes(module[name], _below(f"{home}.{name}", ATTRIBUTES))
+        kind = getattr(sys.modules[home], name)  # unlike ``module[name]``, this resolves a lazy import
+        _keep_attributes(kind, _below(f"{home}.{name}", ATTRIBUTES))
 
 
 def add_keys(name: str, data: Mapping[str, Any]) -> dict[str, Any]:

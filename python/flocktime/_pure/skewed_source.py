@@ -45,7 +45,7 @@ class SkewedSource(OwnSource):
     """
 
     __slots__ = ("_base", "_offset_ns", "_ppm", "_start_raw_ns", "_start_wall_ns", "_state")
-    __module__ = "flocktime"
+    __module__ = "flocktime.testing"
 
     def __init__(
         self,

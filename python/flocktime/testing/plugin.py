@@ -9,6 +9,9 @@ from typing import Final
 
 import pytest
 
+# coverage.py and mocks can remove modules that are imported later from ``sys.modules``. A second import would create new error
+# classes, while buffers keep raising the first ones.
+import flocktime.events  # noqa: F401
 from flocktime import Clock
 from flocktime._backend import ManualSource
 

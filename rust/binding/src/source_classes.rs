@@ -13,7 +13,7 @@ use crate::lazy_object::imported;
 use crate::source::Source;
 
 #[doc = doc!(ManualSource)]
-#[pyclass(frozen, module = "flocktime", name = "ManualSource")]
+#[pyclass(frozen, module = "flocktime.testing", name = "ManualSource")]
 pub(crate) struct PyManualSource(pub(crate) ManualSource);
 
 #[pymethods]
@@ -73,7 +73,7 @@ impl PyManualSource {
 }
 
 #[doc = doc!(SkewedSource)]
-#[pyclass(frozen, module = "flocktime", name = "SkewedSource")]
+#[pyclass(frozen, module = "flocktime.testing", name = "SkewedSource")]
 pub(crate) struct PySkewedSource(pub(crate) Arc<SkewedSource<Source>>);
 
 #[pymethods]

@@ -81,8 +81,7 @@ fn watermark_and_watermark_and_push() {
         threads.run(order);
         let highest = readers.map(Handle::result).into_iter().max().unwrap();
         assert!(fixture.watermark() >= highest, "the watermark went back from {highest:?}");
-        let pushed = producer.result();
-        assert_above(highest.filter(|watermark| *watermark < pushed.0), &[pushed]);
+        assert_above(highest, &[producer.result()]);
         fixture.finish();
     });
 }
