@@ -16,6 +16,11 @@ from tests.logs.samples import text_of
         "syslog.1:%b %d %H:%M:%S web cron[7]: started",
         "messages:812:%b %d %H:%M:%S web cron[7]: started",
         "812:%b %d %H:%M:%S web cron[7]: started",
+        "messages:4812:%b %d %H:%M:%S web cron[7]: started",
+        "4812:%b %d %H:%M:%S web cron[7]: started",
+        "a.log-%b %d %H:%M:%S web cron[7]: started",
+        "a.log-4812-%Y-%m-%d %H:%M:%S started",
+        "812-%b %d %H:%M:%S web cron[7]: started",
         "getty@tty1.log:%b %d %H:%M:%S web cron[7]: started",
         "a.log:%d %b %Y %H:%M:%S started",
         "a.log:%b %d, %Y %H:%M:%S started",
@@ -47,4 +52,12 @@ def test_a_labelled_date_stays_with_its_record(label, merge):
         records += [f"shop web-1 main worker 2026-11-20 09:{minute}:00 sold", f"2026-11-20 09:{minute}:02 other"]
     records[10] += f"\n{label}:11/25/2026 12:00:00 coupon"
     code, output, _ = merge("--no-prefix", shop=records[::2], other=records[1::2])
+    assert (code, output) == (0, text_of(records))
+
+
+def test_a_name_with_a_date_stays_with_its_record(merge):
+    """Only a log's name or a line number before a hyphen is the prefix of ``grep -C``."""
+    records = ["2026-11-20 14:05:07 started", "2026-11-20 14:05:08 deleted", "2026-11-20 14:05:09 done"]
+    records[1] += "\nsnapshot-2026-10-01 03:00:00\ndb.log-2026-10-02_03:00:00.gz"
+    code, output, _ = merge("--no-prefix", shop=records)
     assert (code, output) == (0, text_of(records))
