@@ -12,6 +12,7 @@ from datetime import UTC, datetime
 import httpx
 import psycopg
 import pytest
+import redis
 
 import flocktime.stream as fs
 from flocktime import Clock, Timestamp
@@ -118,6 +119,14 @@ def test_the_pipeline_in_one_file_stores_a_path(python, server):
     program = source(GUIDE, "demo.db", ("demo.db", "results.db"), *changes)
     wait_until(rows, python("service", "-c", program))
     assert rows() == [("7", {"steps": ["paid"]})]
+
+
+@pytest.mark.parametrize("user", ["service", "collector"])
+def test_the_rules_allow_health_checks_and_client_names(server, user):
+    """redis-py sends ``PING`` before the first command after a pause, and names each new connection."""
+    url = server.url.replace("//", f"//{user}:{user.upper()}_PASSWORD@")
+    with redis.Redis.from_url(url, health_check_interval=30, client_name="shop") as client:
+        assert client.ping()
 
 
 def query_of(program):
