@@ -217,3 +217,10 @@ test("a fresh event is merged after idle hours, and an event from the future is 
   assert.ok(world.clock.update(at(0)) > at(0));
   assert.throws(() => world.clock.update(at(60_000)), { name: "DriftError" });
 });
+
+test("a date or a number does not become the zero timestamp", () => {
+  for (const value of [new Date(NOW_MS), NOW_MS, BigInt(NOW_MS), true, null, undefined, [], { physical_us: 1 }]) {
+    assert.throws(() => stamp(value), { name: "InvalidTimestamp", message: /physicalUs: date/ });
+  }
+  assert.equal(stamp({}), "0".repeat(32));
+});

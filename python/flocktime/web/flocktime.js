@@ -27,12 +27,20 @@ export function fields(timestamp) {
 /** The timestamp with these fields, or with this text. Use it for each text from Python's JSON before you compare it. */
 export function stamp(value) {
   const given = typeof value === "string" ? parse(value) : value;
+  if (!hasFields(given)) throw invalid(value, "a text, or fields such as { physicalUs: date.getTime() * 1000 }");
   const digits = Object.entries(LIMITS).map(([name, limit]) => {
     const number = given[name] ?? 0;
     if (!Number.isInteger(number) || number < 0 || number > limit) throw invalid(number, `${name} from 0 to ${limit}`);
     return number.toString(16).padStart(limit.toString(16).length, "0");
   });
   return digits.join("");
+}
+
+/** A number, a `Date` or an unrelated object has no field, and would become the zero timestamp. Only `{}` means that. */
+function hasFields(value) {
+  if (typeof value !== "object" || value === null) return false;
+  const isEmpty = Object.prototype.toString.call(value) === "[object Object]" && Object.keys(value).length === 0;
+  return isEmpty || Object.keys(LIMITS).some((name) => name in value);
 }
 
 function parse(value) {
