@@ -11,6 +11,7 @@ from rq.results import Result
 import flocktime
 from flocktime.integrations.headers import HEADER, extract, inject
 
+# Pass your own clock here, because the worker imports this file before your tasks.
 clock = flocktime.instrument()
 
 
