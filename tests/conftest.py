@@ -24,6 +24,7 @@ except ModuleNotFoundError as error:
 from tests import quick
 from tests.campaigns.host_page import records
 from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
+from tests.reach import all_outcomes_reached
 
 #: These tests change a process for good, so they run only if you name them. They call ``instrument``, configure Django, or start
 #: gRPC, whose threads and garbage can make the forked child of a later test hang.
@@ -109,6 +110,12 @@ def pytest_fixture_setup() -> Generator[None, object, object]:
 @pytest.hookimpl(wrapper=True)
 def pytest_pyfunc_call() -> Generator[None, object, object]:
     return (yield from _skipped_without_core())
+
+
+@pytest.hookimpl(wrapper=True)
+def pytest_runtest_call() -> Generator[None, object, object]:
+    with all_outcomes_reached():
+        return (yield)
 
 
 def _skipped_without_core() -> Generator[None, object, object]:

@@ -7,13 +7,14 @@ import json
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from flocktime import Timestamp
 from flocktime.cli.inspect import command as inspect
 from flocktime.cli.main import _parser
 from tests.interpreters import run_python
+from tests.reach import sometimes
 
 STAMP = Timestamp(1_795_399_074_123_456, 7, node=0x2A, epoch=3)
 NOW_US = STAMP.physical_us + 90_000_000
@@ -208,6 +209,7 @@ def test_a_given_form(capsys: pytest.CaptureFixture[str]) -> None:
 
 
 @given(st.text(max_size=60))
+@example(str(STAMP))
 def test_any_text_is_read_or_refused(text: str) -> None:
     """Any text is a timestamp or gets six reasons; nothing else is raised."""
     try:
@@ -215,6 +217,8 @@ def test_any_text_is_read_or_refused(text: str) -> None:
     except inspect.NoTimestamp as refusal:
         timestamp, reasons = None, list(refusal.args)
     assert (timestamp is None) == (len(reasons) == 6)
+    sometimes(timestamp is not None, "a text is read")
+    sometimes(timestamp is None, "a text is refused")
 
 
 def test_it_needs_no_extra() -> None:

@@ -12,6 +12,7 @@ from hypothesis import strategies as st
 from flocktime import Timestamp
 from flocktime._logs.places import NO_KEY, START, Place, is_traceback, timestamps_in
 from tests.parity.backends import core, fallback
+from tests.reach import sometimes
 from tests.stamps import NOW_US
 
 STAMPS = [form(Timestamp(NOW_US + us, node=7)) for us in (1, 2) for form in (str, Timestamp.to_hex)]
@@ -58,6 +59,8 @@ def test_a_shortcut_agrees_with_the_rules(text: str) -> None:
     found = timestamps_in(line.decode("latin-1"))
     for place in PLACES:
         key, undecided = core.keys_in_place(line, *place.described())
+        sometimes(key != NO_KEY, "the shortcut finds a key")
+        sometimes(key == NO_KEY and found, "the shortcut leaves a timestamp to the rules")
         if key != NO_KEY:
             assert (key, is_traceback(text)) == (found.get(place), False), place
         elif found:

@@ -8,6 +8,7 @@ import pytest
 
 from flocktime.order import CausalBuffer, CausalBufferFull, VersionVector, delivery
 from tests.order.causal_messages import handle_all, past, take
+from tests.reach import sometimes
 
 
 def test_a_skipped_message_is_delivered_late_and_once(caplog):
@@ -130,6 +131,8 @@ def test_any_order_handles_or_refuses_each_message_once(rng: Random):
             if rng.random() < 0.3:
                 handled += handle_all(buffer)
         handled += handle_all(buffer)
+        sometimes(handled, "a message is handled")
+        sometimes(refused, "a message is refused")
         assert sorted([*handled, *refused]) == sorted(lanes)
         assert buffer.applied == {"a": max(lanes)}
         for lane in lanes.values():

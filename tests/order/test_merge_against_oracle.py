@@ -2,9 +2,10 @@
 
 from __future__ import annotations
 
-from hypothesis import settings
-
+from tests.machines import run_machine
 from tests.order.merge_machine import MergeAgainstOracle
 
-TestMergeAgainstOracle = MergeAgainstOracle.TestCase
-TestMergeAgainstOracle.settings = settings(stateful_step_count=50)
+
+def test_merge_agrees_with_the_oracle() -> None:
+    """Both release the same events with the same flags, in the same order."""
+    run_machine(MergeAgainstOracle, steps=50)

@@ -6,6 +6,7 @@ from itertools import pairwise
 from random import Random
 
 from flocktime.order.poll import LONGEST_S, PATIENCE_S, SHORTEST_S, Poll
+from tests.reach import sometimes
 
 
 def logs() -> list[str]:
@@ -95,7 +96,7 @@ def test_a_reader_that_leaves_has_a_successor() -> None:
 def test_somebody_always_reads(rng: Random) -> None:
     """However waiters come, go and vanish, each log is read within the longest pause, or a second after a reader vanished."""
     poll, now, waiters, latest, vanished = Poll(), 0.0, dict[object, float](), 0.0, -10.0
-    for _ in range(5_000):
+    for step in range(5_000):
         now += rng.choice([0.0, 0.0002, 0.002])
         action = rng.random()
         if action < 0.1 or not waiters:
@@ -106,7 +107,8 @@ def test_somebody_always_reads(rng: Random) -> None:
         elif action < 0.19:
             gone = rng.choice(list(waiters))
             del waiters[gone]
-            if rng.random() < 0.1:
+            # Once waiters vanish, they do so too often for the stricter limit to apply.
+            if step > 1_500 and rng.random() < 0.1:
                 vanished = now  # without a word, as after a fork
             elif poll.leave(gone) and waiters:
                 waiters[rng.choice(list(waiters))] = now  # woken
@@ -115,6 +117,8 @@ def test_somebody_always_reads(rng: Random) -> None:
                 if read_round(poll, waiter, now):
                     latest = now
                 waiters[waiter] = now + float(poll.next(waiter, now, logs))
-        if waiters and now > vanished + 2 * PATIENCE_S:
+        has_recovered = now > vanished + 2 * PATIENCE_S
+        sometimes(waiters and has_recovered, "waiters, and none has vanished lately")
+        if waiters and has_recovered:
             assert now - latest <= LONGEST_S + 0.01
         assert not waiters or now - latest <= 3 * PATIENCE_S

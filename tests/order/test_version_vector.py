@@ -8,11 +8,12 @@ import pickle
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from flocktime.order import InvalidVersionVector, VersionVector
 from tests.order.causal_messages import Counted, holds, small
+from tests.reach import sometimes
 from tests.vectors.reading import vectors
 
 ROWS = vectors("version_vectors.json")
@@ -48,20 +49,25 @@ def test_a_header_loses_nothing(vector: VersionVector) -> None:
 @given(
     st.lists(st.sampled_from(["a", "b#", "#", "=", "=1", "=20", ",", "%C3", "%BC", " ", "0", "\n", "ü"])).map("".join)
 )
+@example("a=1,b#0=20")
 def test_any_text_is_read_or_refused(text: str) -> None:
     """No text raises another error, and the position of the fault is in the text or at its end."""
     try:
         vector = VersionVector.from_header(text)
     except InvalidVersionVector as refusal:
+        vector = None
         assert refusal.position is not None
         assert 0 <= refusal.position <= len(text)
     else:
         assert VersionVector.from_header(vector.to_header()) == vector
+    sometimes(vector, "a vector with entries is read")
+    sometimes(vector is None, "a text is refused")
 
 
 @given(small, small)
 def test_a_vector_is_what_it_covers(a: VersionVector, b: VersionVector) -> None:
     """The order, the union and equality agree with the sets of messages that the vectors cover."""
+    sometimes(a <= b, "one vector covers the other")
     if a <= b:
         assert holds(a) <= holds(b)
     assert holds(a | b) == holds(a) | holds(b)

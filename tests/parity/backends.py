@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Sequence
 from typing import Any
 
 import pytest
 
 from flocktime import _pure as fallback
+from tests.reach import place_of, sometimes
 
-__all__ = ["BACKENDS", "CLASSES", "core", "fallback", "on_both", "outcome", "plain", "same"]
+__all__ = ["BACKENDS", "CLASSES", "core", "fallback", "on_both", "outcome", "plain", "refused_by_both", "same"]
 
 core: Any = pytest.importorskip(
     "flocktime._core",
@@ -44,13 +45,26 @@ def outcome(call: Callable[..., Any]) -> Any:
         return ("raised", plain(error))
 
 
-def same(calls: Iterable[Callable[..., Any]]) -> Any:
-    """The common result of calls on both backends. If they differ, an ``AssertionError`` shows both."""
+def same(calls: Sequence[Callable[..., Any]], *, name: str = "", compares_errors: bool = False) -> Any:
+    """The common result of calls on both backends. If they differ, an ``AssertionError`` shows both.
+
+    A mistake in a test can raise the same error on both backends. The test therefore fails at its end if the calls never
+    succeeded, unless it passes ``compares_errors``. Calls are told apart by their line, or by ``name`` if one line makes several.
+    """
     compiled, pure = (outcome(call) for call in calls)
     assert compiled == pure, f"\ncompiled: {compiled!r}\n    pure: {pure!r}"
+    if not compares_errors:
+        sometimes(compiled[0] == "returned", f"{name or place_of(calls[0])} succeeds")
     return compiled
 
 
-def on_both(call: Callable[..., Any]) -> Any:
-    """The common result of a call that gets the module of each backend."""
-    return same([lambda: call(core), lambda: call(fallback)])
+def on_both(call: Callable[..., Any], *, name: str = "", compares_errors: bool = False) -> Any:
+    """The common result of a call that gets the module of each backend. The options are those of ``same``."""
+    calls = [lambda: call(core), lambda: call(fallback)]
+    return same(calls, name=name or place_of(call), compares_errors=compares_errors)
+
+
+def refused_by_both(call: Callable[..., Any]) -> None:
+    """Check that a call, which gets the module of each backend, raises the same error on both."""
+    how, result = on_both(call, compares_errors=True)
+    assert how == "raised", f"both returned {result!r}"

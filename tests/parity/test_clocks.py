@@ -7,12 +7,13 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from tests.parity.backends import BACKENDS, core, fallback, on_both, outcome, plain, same
+from tests.machines import run_machine
+from tests.parity.backends import BACKENDS, core, fallback, on_both, outcome, plain, refused_by_both, same
 from tests.property import bad_inputs
+from tests.reach import place_of, sometimes
 from tests.stamps import MAX_EPOCH, MAX_PHYSICAL, NOW_US
 from tests.vectors.reading import all_policies, in_seconds
 
@@ -38,12 +39,13 @@ class Pair:
             [
                 lambda: call(self.clocks[0], lambda fields: _stamp(core, fields)),
                 lambda: call(self.clocks[1], lambda fields: _stamp(fallback, fields)),
-            ]
+            ],
+            name=place_of(call),
         )
 
     def move(self, method: str, by: int) -> None:
         """Move both sources."""
-        same([lambda each=each: getattr(each, method)(by) for each in self.sources])
+        same([lambda each=each: getattr(each, method)(by) for each in self.sources], name=method)
 
     def reset(self) -> None:
         """Reset both clocks.
@@ -169,8 +171,9 @@ class BothClocks(RuleBasedStateMachine):
             self.pair.agree()
 
 
-TestBothClocks = BothClocks.TestCase
-TestBothClocks.settings = settings(stateful_step_count=40)
+def test_any_sequence_of_calls() -> None:
+    """Both clocks give the same results and errors, and stay in the same state."""
+    run_machine(BothClocks, steps=40)
 
 
 def test_a_long_walk(rng: Random, campaign: bool) -> None:
@@ -211,7 +214,8 @@ def test_the_same_refusals_of_arguments(rng: Random) -> None:
     """Five thousand constructors and moves with bad arguments raise the same errors with the same messages."""
     for _ in range(5_000):
         case = bad_inputs.maker_case(rng)
-        on_both(lambda backend, case=case: type(bad_inputs.made(backend, case)).__name__)
+        how, _ = on_both(lambda backend, case=case: type(bad_inputs.made(backend, case)).__name__, name=case[0])
+        sometimes(how == "raised", f"{case[0]} is refused")
 
 
 @pytest.mark.parametrize("wrong", [None, 1, "x", b"x", 1.5, True, object])
@@ -234,7 +238,8 @@ def test_the_same_refusals_of_types(wrong: Any) -> None:
         on_both(
             lambda b, call=call: call(
                 b.Clock(node=1, source=b.ManualSource(start_us=NOW_US)), b.Timestamp(NOW_US, node=2)
-            )
+            ),
+            compares_errors=True,
         )
 
 
@@ -253,4 +258,4 @@ def test_the_same_kind_of_wrong_call(call: Callable[[Any], Any]) -> None:
 
 def test_the_same_pickling_refused() -> None:
     """Neither clock pickles, and the errors are equal."""
-    assert on_both(lambda backend: backend.Clock().__reduce__())[0] == "raised"
+    refused_by_both(lambda backend: backend.Clock().__reduce__())

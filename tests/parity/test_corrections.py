@@ -8,9 +8,10 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from tests.parity.backends import on_both
+from tests.reach import sometimes
 
 # Most clocks are close together, so that votes fall inside and outside of the gate.
-offsets = st.sampled_from([0.0, 0.0, 300.0, 5e5, -5e5, 3.6e9]).flatmap(
+offsets = st.sampled_from([0.0, 0.0, 300.0, 5e3, 5e4, 5e5, -5e5, 3.6e9]).flatmap(
     lambda middle: st.floats(middle - 400.0, middle + 400.0)
 )
 rates = st.none() | st.floats(-300.0, 300.0)
@@ -42,9 +43,11 @@ def test_equal_results(votes: list[Any], options: dict[str, Any]) -> None:
     votes=garbage | st.lists(garbage | st.tuples(garbage, garbage, garbage), max_size=2),
     options=st.dictionaries(st.sampled_from(["rate_ppm", "synchronised", "os_offset_us", "max_drift"]), garbage),
 )
+@example(votes=[], options={})
 def test_equal_errors(votes: Any, options: dict[str, Any]) -> None:
     """Invalid arguments raise the same error."""
-    on_both(lambda backend: tuple(backend.correction(votes, **options)))
+    how, _ = on_both(lambda backend: tuple(backend.correction(votes, **options)))
+    sometimes(how == "raised", "an argument is refused")
 
 
 def test_results_have_the_same_class_and_fields() -> None:

@@ -8,21 +8,31 @@ from random import Random
 from typing import Any
 
 import pytest
-from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
-from flocktime.events import EventBuffer
+from flocktime.events import (
+    BufferClosed,
+    BufferEmpty,
+    BufferFull,
+    EventBuffer,
+    EventBufferError,
+    LateEvent,
+    MixedTimestamps,
+)
+from tests.machines import run_machine
 from tests.parity.backends import BACKENDS, core, fallback, same
 from tests.property import bad_inputs
+from tests.reach import place_of, sometimes
 from tests.stamps import MAX_NODE, NOW_US
 
 Fields = tuple[int, int, int, int]  # physical_us, logical, node, epoch
 
-#: The complete class, once on each backend. Its ``__new__`` calls ``super()``, which works only in the class itself.
-METHODS = {
-    name: member for name, member in vars(EventBuffer).items() if name not in ("__new__", *EventBuffer.__slots__)
-}
+#: These members work only in ``EventBuffer`` itself: ``__new__`` calls ``super()``, and ``_shorten_calls`` has made the
+#: descriptors of ``push`` and ``pop`` for that class.
+NOT_COPIED = ("__new__", "push", "pop", *EventBuffer.__slots__)
+METHODS = {name: member for name, member in vars(EventBuffer).items() if name not in NOT_COPIED}
+#: The complete class, once on each backend.
 WHOLE = [type("EventBuffer", (backend.EventBuffer,), METHODS) for backend in BACKENDS]
 
 
@@ -38,13 +48,14 @@ class Pair:
         self.called: tuple[list[Any], list[Any]] = ([], [])
         self.watching = 0
 
-    def both(self, call: Callable[..., Any]) -> Any:
+    def both(self, call: Callable[..., Any], *, name: str = "") -> Any:
         """The common result of a call, which gets the buffer and a function that makes timestamps of its backend."""
         return same(
             [
                 lambda: call(self.buffers[0], lambda fields: _stamp(core, fields)),
                 lambda: call(self.buffers[1], lambda fields: _stamp(fallback, fields)),
-            ]
+            ],
+            name=name or place_of(call),
         )
 
     def watch(self, what: str, level: int, answer: Any) -> None:
@@ -55,7 +66,7 @@ class Pair:
 
     def move(self, method: str, by: int) -> None:
         """Move both sources."""
-        same([lambda each=each: getattr(each, method)(by) for each in self.sources])
+        same([lambda each=each: getattr(each, method)(by) for each in self.sources], name=method)
 
     def compare(self) -> None:
         """Compare the visible state of both buffers."""
@@ -87,9 +98,13 @@ class BothBuffers(RuleBasedStateMachine):
         capacity=st.sampled_from([1, 2, 3, 4, 5, 7, 16]),
         overflow=st.sampled_from(["reject", "drop_oldest", "block"]),
         max_delay=st.sampled_from([None, None, 0, 0.001, timedelta(milliseconds=1), 3e9]),
+        first=st.none() | GIVEN,
     )
-    def start(self, capacity: int, overflow: str, max_delay: Any) -> None:
+    def start(self, capacity: int, overflow: str, max_delay: Any, first: Fields | None) -> None:
         self.pair = Pair(capacity, overflow=overflow, max_delay=max_delay)
+        self.steps = 0
+        if first is not None:  # After a push without a timestamp, the buffer would refuse all given timestamps.
+            self.push_given(first)
 
     @rule(method=st.sampled_from(["advance", "step_back"]), by=STEPS)
     def move(self, method: str, by: int) -> None:
@@ -130,7 +145,8 @@ class BothBuffers(RuleBasedStateMachine):
 
     @rule(most=st.one_of(st.none(), st.integers(0, 20)))
     def drain(self, most: int | None) -> None:
-        self.pair.both(lambda buffer, _: buffer.drain(most))
+        how, pairs = self.pair.both(lambda buffer, _: buffer.drain(most))
+        sometimes(how == "returned" and pairs, "drain returns events")
 
     @rule()
     def watermark(self) -> None:
@@ -152,26 +168,62 @@ class BothBuffers(RuleBasedStateMachine):
     def advance_epoch(self) -> None:
         self.pair.both(lambda buffer, _: buffer.clock.advance_epoch("a rule", force=True))
 
+    @precondition(lambda self: self.steps > 30)
     @rule()
     def close(self) -> None:
+        """A closed buffer refuses every push, so it stays open for the first half of a history."""
         self.pair.both(lambda buffer, _: buffer.close())
 
     @invariant()
     def compare(self) -> None:
         if hasattr(self, "pair"):
             self.pair.compare()
+            self.steps += 1
 
 
 def _pop_without_duration(buffer: Any) -> Any:
     """``pop`` without waiting, and without the duration in its error."""
     try:
         return buffer.pop(timeout=0)
-    except Exception as error:
-        return type(error), str(error).partition(",")[0]
+    except EventBufferError as error:
+        error.args = (str(error).partition(",")[0],)
+        vars(error).pop("waited", None)
+        raise
 
 
-TestBothBuffers = BothBuffers.TestCase
-TestBothBuffers.settings = settings(stateful_step_count=60)
+def test_any_sequence_of_calls() -> None:
+    """Both buffers give the same results and errors, and stay in the same state."""
+    run_machine(BothBuffers, steps=60)
+
+
+def test_a_long_walk(rng: Random, campaign: bool) -> None:
+    """Random calls have the same results. Each of them succeeds at times, and raises only the errors of a buffer."""
+    calls: dict[str, Callable[[Any, Any], Any]] = {
+        "push": lambda buffer, _: buffer.push("issued", timeout=0),
+        "push_given": lambda buffer, given: buffer.push("given", given, timeout=0),
+        "push_many": lambda buffer, _: buffer.push_many("abc", timeout=0),
+        "pop": lambda buffer, _: _pop_without_duration(buffer),
+        "drain": lambda buffer, _: buffer.drain(2),
+        "watermark": lambda buffer, _: buffer.watermark,
+    }
+    errors = set()
+    for _ in range(3_000 if campaign else 60):
+        overflow, max_delay = rng.choice(["reject", "drop_oldest", "block"]), rng.choice([None, 0, 0.001])
+        pair = Pair(rng.choice([1, 2, 5, 16]), overflow=overflow, max_delay=max_delay)
+        for step in range(60):
+            pair.move(rng.choice(["advance", "advance", "step_back"]), rng.choice([0, 1, 999, 1_000, 1_001]))
+            fields = (pair.sources[0]() // 1_000 + rng.randrange(-1_005, 5), rng.choice([0, 4095]), rng.randrange(3), 0)
+            name = rng.choice(list(calls))
+            kind, result = pair.both(
+                lambda buffer, stamp, call=calls[name], at=fields: call(buffer, stamp(at)), name=name
+            )
+            if kind == "raised":
+                errors.add(result[0])
+            if step == 50:
+                pair.both(lambda buffer, _: buffer.close())
+            pair.compare()
+    assert errors == {BufferClosed, BufferEmpty, BufferFull, LateEvent, MixedTimestamps}
+
 
 ARGUMENTS: list[tuple[tuple[Any, ...], dict[str, Any]]] = [
     *(((capacity,), {}) for capacity in [0, -1, 2**24 + 1, 2**64, -(2**200), 2**300, 1.5, None, "5", b"5", True, []]),
@@ -185,29 +237,35 @@ ARGUMENTS: list[tuple[tuple[Any, ...], dict[str, Any]]] = [
 @pytest.mark.parametrize(("arguments", "options"), ARGUMENTS)
 def test_arguments_of_the_constructor(arguments: Any, options: Any) -> None:
     """Both accept the same arguments, and raise the same errors for others."""
-    same([lambda kind=kind: repr(kind(*arguments, **options)) for kind in WHOLE])
+    same([lambda kind=kind: repr(kind(*arguments, **options)) for kind in WHOLE], compares_errors=True)
 
 
 def test_arguments_of_methods(rng: Random) -> None:
     """Values of any type and size give the same result or error, and leave the buffers in the same state."""
     pair = Pair(3, overflow="block")
     pair.both(lambda buffer, _: buffer.push_many("abc"))
-    calls: list[Callable[[Any, Any], Any]] = [
-        lambda buffer, value: buffer.push("x", value, timeout=0),
-        lambda buffer, value: buffer.push("x", timeout=value) if value is not None else None,
-        lambda buffer, value: buffer.pop(value) if len(buffer) else None,
-        lambda buffer, value: buffer.drain(value),
-        lambda buffer, value: buffer.batches(max=value) and None,
-        lambda buffer, value: buffer.batches(linger=value) and None,
+    # Each call has a value that it accepts, because random values are hardly ever valid.
+    calls: list[tuple[Callable[[Any, Any], Any], Any]] = [
+        (lambda buffer, value: buffer.push("x", value, timeout=0), None),
+        (lambda buffer, value: buffer.push("x", timeout=0 if value is None else value), 0),
+        (lambda buffer, value: buffer.pop(value), 0),
+        (lambda buffer, value: buffer.drain(value), 1),
+        (lambda buffer, value: buffer.batches(max=value) and None, 1),
+        (lambda buffer, value: buffer.batches(linger=value) and None, 0),
     ]
     refused = 0
     for _ in range(2_000):
-        value, call = bad_inputs.anything(rng), rng.choice(calls)
+        call, valid = rng.choice(calls)
+        value = bad_inputs.anything(rng)
         if _would_wait(value):
             continue
-        outcome, _ = pair.both(lambda buffer, _, call=call, value=value: call(buffer, value))
+        if rng.random() < 0.2:
+            value = valid
+        outcome, _ = pair.both(lambda buffer, _, call=call, value=value: call(buffer, value), name=place_of(call))
+        sometimes(outcome == "raised", f"{place_of(call)} is refused")
         refused += outcome == "raised"
-        pair.both(lambda buffer, _: buffer.push_many("abc", timeout=0) if not len(buffer) else None)
+        if not len(pair.buffers[0]):
+            pair.both(lambda buffer, _: buffer.push_many("abc", timeout=0))
         pair.compare()
     assert refused > 1_000
 

@@ -8,7 +8,7 @@ from typing import Any
 from unittest.mock import patch
 
 import pytest
-from hypothesis import given, settings
+from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
 from flocktime import BACKEND, Clock, Timestamp
@@ -17,6 +17,7 @@ from flocktime.integrations._shared import receiving
 from flocktime.integrations.headers import counters, extract, inject
 from flocktime.testing import ManualSource
 from tests.parity.backends import core, fallback, outcome
+from tests.reach import sometimes
 from tests.stamps import NOW_US
 
 pytestmark = pytest.mark.skipif(BACKEND == "pure", reason="the pure-Python backend has no shortcuts")
@@ -78,9 +79,14 @@ def passed_on(backend: Any, headers: Any) -> Any:
 
 @settings(max_examples=600)
 @given(messages())
+@example({"flocktime": HEX})
 def test_both_backends_treat_any_headers_alike(headers: Any) -> None:
     """Results, errors, the order and types of the new headers, and the counters are the same."""
-    assert passed_on(core, headers) == passed_on(fallback, headers)
+    compiled = passed_on(core, headers)
+    assert compiled == passed_on(fallback, headers)
+    received, sent, _, _ = compiled
+    sometimes(received[0] == "returned" and "adopted" in received[1], "extract adopts a timestamp")
+    sometimes(sent[0] == "returned", "inject succeeds")
 
 
 @pytest.mark.parametrize("container", [dict, list])

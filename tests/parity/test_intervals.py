@@ -7,7 +7,7 @@ from random import Random
 from typing import Any
 
 from tests.clockbound_pages import page
-from tests.parity.backends import BACKENDS, on_both, plain
+from tests.parity.backends import BACKENDS, on_both, plain, refused_by_both
 from tests.stamps import MAX_PHYSICAL, NOW_US
 
 
@@ -62,7 +62,7 @@ def test_the_same_refusals() -> None:
         lambda backend: backend.Clock(clockbound="/nonexistent/shm0", source=backend.ManualSource()),
     ]
     for call in calls:
-        assert on_both(call)[0] == "raised"
+        refused_by_both(call)
 
 
 def test_the_same_records_are_refused(tmp_path: Path, rng: Random) -> None:

@@ -7,10 +7,11 @@ from datetime import timedelta
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
-from tests.parity.backends import BACKENDS, on_both, same
+from tests.parity.backends import BACKENDS, on_both, refused_by_both, same
+from tests.reach import place_of
 from tests.stamps import NOW_US
 
 MOST_US = 9_223_372_036_854_775
@@ -24,6 +25,7 @@ MOVES = st.lists(
 
 
 @given(st.one_of(st.just(NOW_US), st.integers(-MOST_US - 2, MOST_US + 2)), MOVES)
+@example(NOW_US, [("set", NOW_US), ("advance", 2), ("step_back", 1), ("pause", 0), ("resume", 0)])
 def test_manual_sources_move_alike(start_us: int, moves: list[tuple[str, int]]) -> None:
     """The same moves give the same times, texts and errors, also at the ends of 64 bits."""
     if on_both(lambda backend: backend.ManualSource(start_us=start_us)())[0] == "raised":
@@ -35,9 +37,9 @@ def test_manual_sources_move_alike(start_us: int, moves: list[tuple[str, int]]) 
             result = getattr(source, method)(*(() if method in ("pause", "resume") else (by,)))
             return None if method == "pause" else result
 
-        same([lambda each=each: move(each) for each in sources])
-        for look in (lambda source: source(), lambda source: source.monotonic_ns(), repr):
-            same([lambda each=each, look=look: look(each) for each in sources])
+        same([lambda each=each: move(each) for each in sources], name=method)
+        for look in ("__call__", "monotonic_ns", "__repr__"):
+            same([getattr(each, look) for each in sources], name=look)
 
 
 @given(
@@ -46,6 +48,7 @@ def test_manual_sources_move_alike(start_us: int, moves: list[tuple[str, int]]) 
     st.one_of(st.floats(-1.1e6, 1.1e6), st.integers(-1_000_001, 1_000_001)),
     st.integers(0, 10**12),
 )
+@example(NOW_US, 1.5, 100.0, 10**6)
 def test_skewed_sources_are_wrong_alike(start_us: int, offset: Any, ppm: float, passed_us: int) -> None:
     """Any offset and rate give the same nanoseconds, including rounding and saturation."""
 
@@ -104,7 +107,7 @@ def test_invalid_jumps(action: str, wrong: Any) -> None:
     def jump(backend: Any) -> None:
         getattr(backend.SkewedSource(source=backend.ManualSource(start_us=NOW_US)), action)(wrong)
 
-    assert on_both(jump)[0] == "raised"
+    refused_by_both(jump)
 
 
 @pytest.mark.parametrize(
@@ -129,9 +132,14 @@ def test_callables_are_read_alike(answer: Any) -> None:
         clock = backend.Clock(node=1, source=lambda: answer)
         return [call(clock, backend) for call in calls]
 
-    on_both(script)
+    is_valid = type(answer) is int and 0 <= answer <= 2 * NOW_US * 1000
+    on_both(script, compares_errors=not is_valid)
     for call in calls:
-        on_both(lambda backend, call=call: call(backend.Clock(node=1, source=lambda: answer), backend))
+        on_both(
+            lambda backend, call=call: call(backend.Clock(node=1, source=lambda: answer), backend),
+            name=place_of(call),
+            compares_errors=not is_valid,
+        )
 
 
 def test_errors_of_callables_pass_alike() -> None:

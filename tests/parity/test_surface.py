@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from tests.backends import FORMER_NAMES
-from tests.parity.backends import BACKENDS, CLASSES, core, fallback, on_both
+from tests.parity.backends import BACKENDS, CLASSES, core, fallback, refused_by_both
 
 #: Special methods that users rely on.
 PROTOCOLS = {
@@ -90,7 +90,7 @@ def test_the_same_module(kind: str) -> None:
 @pytest.mark.parametrize("kind", CLASSES)
 def test_neither_can_be_subclassed(kind: str) -> None:
     """Both raise the same error."""
-    assert on_both(lambda backend: type("Mine", (getattr(backend, kind),), {}))[0] == "raised"
+    refused_by_both(lambda backend: type("Mine", (getattr(backend, kind),), {}))
 
 
 def test_buffers_can_be_subclassed() -> None:

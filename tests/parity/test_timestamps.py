@@ -8,14 +8,17 @@ import pickle
 from datetime import timedelta
 from random import Random
 from typing import Any
+from uuid import UUID
 
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
 import flocktime
-from tests.parity.backends import BACKENDS, core, fallback, on_both, plain
+from tests.parity.backends import BACKENDS, core, fallback, on_both, plain, refused_by_both
 from tests.property import bad_inputs
+from tests.reach import sometimes
+from tests.stamps import NOW_US
 from tests.vectors.reading import decode, vectors
 
 INTEGERS = st.one_of(
@@ -71,14 +74,18 @@ def test_every_comparison(first: int, second: int) -> None:
     """All six comparisons and the difference are equal, including errors across epochs."""
     second = first if second < 0 else second
     for compare in (*COMPARE, operator.sub):
-        on_both(lambda b, compare=compare: compare(b.Timestamp.from_int(first), b.Timestamp.from_int(second)))
+        on_both(
+            lambda b, compare=compare: compare(b.Timestamp.from_int(first), b.Timestamp.from_int(second)),
+            name=compare.__name__,
+        )
 
 
-@given(INTEGERS, st.timedeltas())
+@given(INTEGERS, st.timedeltas() | st.timedeltas(timedelta(days=-999), timedelta(days=999)))
 def test_every_sum(value: int, step: timedelta) -> None:
     """Adding any ``timedelta`` gives the same timestamp or the same error."""
-    for move in (lambda ts: ts + step, lambda ts: step + ts, lambda ts: ts - step):
-        on_both(lambda b, move=move: move(b.Timestamp.from_int(value)))
+    moves = {"ts + step": lambda ts: ts + step, "step + ts": lambda ts: step + ts, "ts - step": lambda ts: ts - step}
+    for name, move in moves.items():
+        on_both(lambda b, move=move: move(b.Timestamp.from_int(value)), name=name)
 
 
 @given(INTEGERS)
@@ -108,22 +115,29 @@ def test_copies() -> None:
 @pytest.mark.parametrize("bad", vectors("invalid.json"), ids=lambda row: row["name"])
 def test_every_named_refusal(bad: dict[str, str]) -> None:
     """Each row of ``invalid.json`` raises the same error on both."""
-    assert on_both(lambda backend: decode(bad["decoder"], bad["input"], backend.Timestamp))[0] == "raised"
+    refused_by_both(lambda backend: decode(bad["decoder"], bad["input"], backend.Timestamp))
+
+
+def _damaged_uuid(rng: Random) -> bad_inputs.Case:
+    """A valid UUID with one flipped bit. Random UUIDs are hardly ever accepted."""
+    valid = flocktime.Timestamp(NOW_US).to_uuid()
+    return "from_uuid", (UUID(int=valid.int ^ (1 << rng.randrange(128))),), {}
 
 
 @pytest.mark.slow
 def test_many_refusals(rng: Random) -> None:
     """Twenty thousand bad inputs raise the same errors with the same messages."""
     for _ in range(20_000):
-        case = bad_inputs.decoder_case(rng)
-        on_both(lambda backend, case=case: bad_inputs.decoded(backend.Timestamp, case))
+        case = _damaged_uuid(rng) if rng.random() < 0.02 else bad_inputs.decoder_case(rng)
+        how, _ = on_both(lambda backend, case=case: bad_inputs.decoded(backend.Timestamp, case), name=case[0])
+        sometimes(how == "raised", f"{case[0]} is refused")
 
 
 @pytest.mark.parametrize("name", [*FIELDS, "to_bytes", "MIN"])
 def test_writing_is_refused_alike(name: str) -> None:
     """Setting and deleting attributes raise the same errors."""
-    on_both(lambda backend: setattr(backend.Timestamp(1), name, 5))
-    on_both(lambda backend: delattr(backend.Timestamp(1), name))
+    refused_by_both(lambda backend: setattr(backend.Timestamp(1), name, 5))
+    refused_by_both(lambda backend: delattr(backend.Timestamp(1), name))
 
 
 @pytest.mark.parametrize("backend", BACKENDS, ids=["compiled", "pure"])

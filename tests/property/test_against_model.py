@@ -6,14 +6,15 @@ from collections.abc import Callable
 from datetime import timedelta
 from typing import Any
 
-from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from flocktime import Clock, ClockError, Timestamp
 from flocktime.testing import ManualSource
 from flocktime.testing.strategies import timestamps
+from tests.machines import run_machine
 from tests.property.clock_model import COUNTED, ModelClock
+from tests.reach import place_of, sometimes
 from tests.stamps import MAX_EPOCH, MAX_PHYSICAL, NOW_US, stamp
 from tests.vectors.reading import all_policies, in_seconds
 
@@ -61,6 +62,9 @@ class ClockAgainstModel(RuleBasedStateMachine):
             except ClockError as refusal:
                 results.append((type(refusal), getattr(refusal, "remote", None)))
         assert results[0] == results[1]
+        is_refused = isinstance(results[0], tuple)
+        sometimes(not is_refused, f"{place_of(call)} succeeds")
+        sometimes(is_refused, "a call is refused")
 
     @rule(by_us=STEPS)
     def time_passes(self, by_us: int) -> None:
@@ -152,5 +156,6 @@ def _plain(result: object) -> object:
     return [each.to_bytes() for each in result] if isinstance(result, list) else result
 
 
-TestClockAgainstModel = ClockAgainstModel.TestCase
-TestClockAgainstModel.settings = settings(stateful_step_count=40)
+def test_the_clock_agrees_with_the_model() -> None:
+    """Any sequence of calls gives the same results, errors and counters."""
+    run_machine(ClockAgainstModel, steps=40)

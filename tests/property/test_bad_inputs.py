@@ -40,6 +40,7 @@ def test_decoders_and_fields(rng: Random, times: int) -> None:
             count += 1
         else:
             accepted += 1
+    assert accepted > 0
     assert accepted < count / 2, "the inputs are hardly bad"
 
 

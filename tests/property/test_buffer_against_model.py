@@ -5,7 +5,6 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any
 
-from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
@@ -13,7 +12,9 @@ from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.events import BufferFull, EventBufferError
 from flocktime.testing import ManualSource
 from tests.buffers import adds_up
+from tests.machines import run_machine
 from tests.property.buffer_model import ModelBuffer
+from tests.reach import place_of, sometimes
 from tests.stamps import MAX_NODE, NOW_US, stamp
 
 #: Where a given timestamp lies from: the clock's time, the limit of what is in time, or what is late.
@@ -58,6 +59,9 @@ class BufferAgainstModel(RuleBasedStateMachine):
             except EventBufferError as refusal:
                 results.append(type(refusal))
         assert results[0] == results[1]
+        is_refused = isinstance(results[0], type)
+        sometimes(not is_refused, f"{place_of(real)} succeeds")
+        sometimes(is_refused, "a call is refused")
         return results[0]
 
     def next_events(self, count: int) -> list[int]:
@@ -117,6 +121,7 @@ class BufferAgainstModel(RuleBasedStateMachine):
         except EventBufferError as refusal:
             found = (type(refusal), refusal.pushed, refusal.events)
         assert found == expected
+        sometimes(pushed > 0, "push_many accepts a given timestamp")
 
     @rule()
     def pop(self) -> None:
@@ -165,5 +170,6 @@ class BufferAgainstModel(RuleBasedStateMachine):
         assert adds_up(self.buffer)
 
 
-TestBufferAgainstModel = BufferAgainstModel.TestCase
-TestBufferAgainstModel.settings = settings(stateful_step_count=60)
+def test_the_buffer_agrees_with_the_model() -> None:
+    """Any sequence of calls gives the same results, errors and counters."""
+    run_machine(BufferAgainstModel, steps=60)

@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from flocktime import Clock, WaitTimeout
 from flocktime.testing import ManualSource
+from tests.reach import sometimes
 from tests.stamps import MAX_PHYSICAL, NOW_US, stamp
 
 errors_us = st.integers(0, 10**9)
@@ -25,7 +26,9 @@ def _clock(reading_us: int, error_us: int) -> tuple[Clock, ManualSource]:
 def test_true_time_is_inside(reading_us: int, error_us: int, at: float, off: int) -> None:
     """The interval contains true time if the error bound is right, and ``after`` and ``before`` are right then."""
     truth_us = reading_us + round(at * error_us)
-    if not 0 <= truth_us <= MAX_PHYSICAL:
+    is_in_range = 0 <= truth_us <= MAX_PHYSICAL
+    sometimes(is_in_range, "true time is in the range of timestamps")
+    if not is_in_range:
         return
     clock, _ = _clock(reading_us, error_us)
     interval = clock.interval()
@@ -63,8 +66,11 @@ def test_a_wait_is_never_early(error_us: int, ahead_us: int, moved_us: int) -> N
     try:
         interval = clock.wait_until(ts, 0)
     except WaitTimeout as over:
+        interval = None
         assert NOW_US + moved_us - error_us <= ts.physical_us
         assert over.left == timedelta(microseconds=ts.physical_us + 1 - (NOW_US + moved_us - error_us))
     else:
         assert interval.earliest is not None
         assert ts.physical_us < interval.earliest.physical_us == max(0, NOW_US + moved_us - error_us)
+    sometimes(interval is not None, "a wait returns")
+    sometimes(interval is None, "a wait times out")

@@ -11,10 +11,11 @@ from tempfile import TemporaryDirectory
 from typing import Any
 
 import pytest
-from hypothesis import given
+from hypothesis import example, given
 from hypothesis import strategies as st
 
 from flocktime.replay import LogError, read_log, replay
+from tests.reach import sometimes
 from tests.replay.odd_logs import ODD_LOGS
 
 #: Fragments of all formats, so that random combinations get beyond the first check.
@@ -56,12 +57,16 @@ def judged(content: bytes) -> bool:
 @given(
     st.binary() | st.lists(st.sampled_from(LINES)).map(lambda lines: "\n".join(lines).encode(errors="surrogatepass"))
 )
+@example(b'a {"a":1} x\n')
 def test_any_bytes_are_judged_or_refused(content: bytes) -> None:
     """No content of a file leads to another error than a ``LogError`` with a reason."""
-    judged(content)
+    is_judged = judged(content)
+    sometimes(is_judged, "a file is judged")
+    sometimes(not is_judged, "a file is refused")
 
 
 @given(st.lists(VALUES | SPAN, max_size=6), st.sampled_from(("lines", "list", "pretty")))
+@example([{"traceId": "1", "id": "2", "timestamp": 5}], "lines")
 def test_any_json_is_judged_or_refused(values: list[Any], layout: str) -> None:
     """The same holds for JSON with the names of every trace format, whatever their values are."""
     text = (
@@ -69,7 +74,9 @@ def test_any_json_is_judged_or_refused(values: list[Any], layout: str) -> None:
         if layout == "lines"
         else json.dumps(values, indent=layout == "pretty" or None)
     )
-    judged(text.encode())
+    is_judged = judged(text.encode())
+    sometimes(is_judged, "a file is judged")
+    sometimes(not is_judged, "a file is refused")
 
 
 @pytest.mark.parametrize("name", ODD_LOGS)

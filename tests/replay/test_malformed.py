@@ -10,6 +10,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from flocktime.replay import Limits, LogError, read_log
+from tests.reach import sometimes
 
 from .logs import recorded, replayed
 
@@ -179,7 +180,6 @@ def test_damaged_logs_are_refused_or_judged(rng: Random, campaign: bool) -> None
              SPAN | {"id": "3", "parentId": "2", "tags": {"error": "x"}}], indent=1
         ),
     ]  # fmt: skip
-    refused = 0
     for _ in range(100_000 if campaign else 4_000):
         text = rng.choice(good)
         for _ in range(rng.randint(1, 3)):
@@ -189,7 +189,8 @@ def test_damaged_logs_are_refused_or_judged(rng: Random, campaign: bool) -> None
         try:
             outcome = replayed(text)
         except LogError:
-            refused += 1
+            outcome = None
         else:
             assert outcome.contradictions == 0, text
-    assert refused > 0
+        sometimes(outcome is not None, "a log is judged")
+        sometimes(outcome is None, "a log is refused")

@@ -11,6 +11,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from flocktime.replay import find_correction, read_log, replay
+from tests.reach import sometimes
 from tests.replay.scenes import CLIENT, CONSUMER, PRODUCER, SERVER, Process, Scene
 
 if TYPE_CHECKING:
@@ -70,7 +71,10 @@ def test_no_pair_gets_worse(tmp_path: Path, rng: Random, campaign: bool) -> None
         )
         assert after <= before, f"seed {seed}"
         assert (after.total() < before.total()) == (correction.moved > 0), f"seed {seed}"
-        if not any(process.early_ns for process in correction.evidence.processes.values()):
+        sometimes(correction.moved > 0, "a correction moves spans")
+        has_exact_counts = not any(process.early_ns for process in correction.evidence.processes.values())
+        sometimes(has_exact_counts, "the counts of the report are compared")
+        if has_exact_counts:
             assert correction.out_of_order == (before.total(), after.total()), f"seed {seed}"
 
 

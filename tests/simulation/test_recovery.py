@@ -7,6 +7,7 @@ from __future__ import annotations
 import pytest
 
 from flocktime.simulation import simulate
+from tests.reach import sometimes
 from tests.simulation.histories import History, problems, run
 from tests.simulation.worlds import fault, offsets_s, shifted
 
@@ -26,8 +27,11 @@ def test_random_histories() -> None:
     for seed in range(1, 41):
         history = History(seed)
         found = run(history).problems
+        replay = f"python -m benches simulation.histories --first {seed} --count 1"
+        assert "backward" not in found, replay
+        sometimes(history.is_routine and not found, "a routine history without problems")
+        sometimes(not history.is_routine and not found, "a recovery from other faults")
         if found and not run(history, steer=False).problems:
-            replay = f"python -m benches simulation.histories --first {seed} --count 1"
             assert found == {"far"} and not history.is_routine, replay
             far.append(seed)
     assert len(far) <= 2, far

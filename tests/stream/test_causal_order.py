@@ -14,6 +14,7 @@ from flocktime import Timestamp
 from flocktime.stream._saving.format import decode, encode
 from flocktime.stream.folds import ColumnFold
 from tests.causal_histories import START_US, history, shuffled
+from tests.reach import sometimes
 from tests.stream.reference import Reference
 from tests.stream.strategies import EXAMPLES, logs, outcomes, queries
 
@@ -81,6 +82,7 @@ def test_a_run_over_timestamps_equals_the_reference(query, log, random):
     run = replace(query, windowed=replace(query.windowed, stream=stream)).start(stamped=True)
     found = run.feed((Timestamp(each["received"] * 1_000_000), each) for each in records) + run.finish()
     assert found == outcomes(Reference(query), records)
+    sometimes(found, "a run has outcomes")
 
 
 def test_a_record_that_waits_for_overdue_windows_keeps_its_timestamp():

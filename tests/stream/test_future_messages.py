@@ -17,6 +17,7 @@ import flocktime.stream as fs
 from flocktime.stream.kafka import results
 from flocktime.stream.kafka._commits import OffsetMetadata
 from flocktime.stream.kafka._start import Start
+from tests.reach import sometimes
 from tests.stream.kafka_messages import COUNTS, Message, assigned, messages, panes_of, partition, plan, reading, started
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, queries
 
@@ -70,6 +71,7 @@ def test_a_stuck_group_catches_up_with_a_healthy_one(query: fs.Query, log: Log, 
     """Wherever members with and without the remedy take turns, the table ends as if the wrong timestamps had been old ones."""
     records = [step for step in log if isinstance(step, dict)]  # they are shifted, because Kafka has no negative times
     sent = messages([{**each, "at": each["at"] + 1000, "received": each["received"] + 1000} for each in records])
+    sometimes(sent, "a log has messages")
     if not sent:
         return
     wrong = data.draw(st.sets(st.integers(1, len(sent)), min_size=1, max_size=3))
@@ -82,6 +84,7 @@ def test_a_stuck_group_catches_up_with_a_healthy_one(query: fs.Query, log: Log, 
     found += group.read(None, limits)
     healthy = [each._replace(ms=0) if each.ms >= FUTURE_MS else each for each in group.sent]
     expected = table(partition(query).feed(healthy))
+    sometimes(expected, "a table has rows")
     assert expected.items() <= table(found).items()
     assert table(Group(query, group.sent).read(None, limits)) == expected
 

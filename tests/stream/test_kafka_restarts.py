@@ -25,6 +25,7 @@ from flocktime.stream.kafka._pace import MOST, Pace
 from flocktime.stream.kafka._plan import Plan
 from flocktime.stream.kafka._start import Start
 from flocktime.stream.kafka._topic import LASTING, Topic
+from tests.reach import sometimes
 from tests.stream.kafka_messages import (
     COUNTS,
     Message,
@@ -59,6 +60,7 @@ def test_a_restart_anywhere_changes_no_result(query: fs.Query, log: Log, data: s
     again.ready = cut
     size = data.draw(st.integers(1, 40))
     found = [outcome for first in range(start, len(sent), size) for outcome in again.feed(sent[first : first + size])]
+    sometimes(0 < cut < len(sent), "a restart in the middle of a log")
     if cut < len(sent):
         assert without_early(found) == without_early(whole.feed(sent[cut:]))
         assert without_early(again.silent(10**9)) == without_early(whole.silent(10**9))
@@ -88,6 +90,9 @@ def test_retention_anywhere_changes_or_names_a_window(query: fs.Query, log: Log,
             found += outcomes
             commit, position = OffsetMetadata.parse(str(reader._windows.metadata(point, "id")), ""), end
     expected = panes_of(partition(query).feed(sent)) if sent else []
+    sometimes(found, "a reader returns outcomes")
+    sometimes(has_lost, "retention deletes a needed message")
+    sometimes(not has_lost, "retention keeps all needed messages")
     if has_lost:
         assert all(pane in expected for pane in panes_of(found))
     else:

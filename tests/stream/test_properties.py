@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 import flocktime.stream as fs
 from flocktime import Timestamp
+from tests.reach import sometimes
 from tests.stream.reference import Reference
 from tests.stream.results import table
 from tests.stream.strategies import ALIGNED, EXAMPLES, SESSIONS, Log, logs, outcomes, queries
@@ -34,7 +35,10 @@ def group_by(query: fs.Query, log: Log) -> dict[tuple[Any, int, Any, Any], list[
 @given(queries(), logs(), st.integers(1, 40))
 def test_the_fast_run_equals_the_reference(query: fs.Query, log: Log, chunk: int) -> None:
     """Both give the same outcomes in the same order, whatever the chunks are."""
-    assert outcomes(query.start(), log, chunk) == outcomes(Reference(query), log)
+    found = outcomes(query.start(), log, chunk)
+    assert found == outcomes(Reference(query), log)
+    sometimes(any(isinstance(outcome, fs.Pane) for outcome in found), "a pane")
+    sometimes(any(isinstance(outcome, fs.Aside) for outcome in found), "a record that is set aside")
 
 
 @EXAMPLES
@@ -42,7 +46,9 @@ def test_the_fast_run_equals_the_reference(query: fs.Query, log: Log, chunk: int
 def test_a_punctual_record_is_never_late(query: fs.Query, log: Log) -> None:
     """A record that arrives within ``max_delay`` is in all its windows, whatever all others do."""
     for outcome in outcomes(query.start(), log):
-        if isinstance(outcome, fs.Aside) and outcome.reason == "late":
+        is_late = isinstance(outcome, fs.Aside) and outcome.reason == "late"
+        sometimes(is_late, "a late record")
+        if is_late:
             assert outcome.record["received"] - outcome.record["at"] > query.windowed.stream.max_delay
 
 
@@ -51,6 +57,7 @@ def test_a_punctual_record_is_never_late(query: fs.Query, log: Log) -> None:
 def test_a_sink_ends_with_the_result_of_a_group_by(query: fs.Query, log: Log) -> None:
     """A sink that deletes replaced panes has the same values as a filter and a ``GROUP BY``, for all triggers."""
     rows = table(outcomes(query.start(), log))
+    sometimes(rows, "a table has rows")
     assert {window: sorted(value["all"]) for window, value in rows.items()} == group_by(query, log)
 
 
@@ -60,6 +67,7 @@ def test_partitions_give_the_same_table(query: fs.Query, log: Log) -> None:
     """Each key alone leads to the same final values as all keys together."""
     parts = [[step for step in log if isinstance(step, int) or step["key"] == key] for key in "ab"]
     alone = [table(outcomes(query.start(), part)) for part in parts]
+    sometimes(all(alone), "both keys have rows")
     assert alone[0] | alone[1] == table(outcomes(query.start(), log))
 
 

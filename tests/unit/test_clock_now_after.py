@@ -10,6 +10,7 @@ from hypothesis import strategies as st
 
 from flocktime import Clock, InvalidTimestamp, Timestamp
 from flocktime.testing import ManualSource
+from tests.reach import sometimes
 from tests.stamps import HORIZON_US, MAX_EPOCH, MAX_LOGICAL, MAX_PHYSICAL, NOW_US
 
 LIMIT_US = 500_000
@@ -34,7 +35,10 @@ def test_it_follows_any_timestamp_and_accuses_nobody(stored: list[Timestamp], on
         result = clock.now_after(each)
         assert result > each
         assert result > before
-        if each.epoch <= 1 and each.physical_us <= NOW_US + LIMIT_US:
+        is_within_limits = each.epoch <= 1 and each.physical_us <= NOW_US + LIMIT_US
+        sometimes(is_within_limits, "a timestamp within the limits")
+        sometimes(not is_within_limits, "a timestamp beyond the limits")
+        if is_within_limits:
             assert result == clock.last
         assert clock.epoch == 1
         assert clock.last.physical_us <= NOW_US + LIMIT_US + 1  # a full counter carries
