@@ -37,12 +37,14 @@ class Oracle:
         arrived: all messages that were pushed, in their order.
         done: those that were applied.
         given_up: those that were released without their dependencies.
+        passed: the latest position of each log that needs no delivery, because it is empty or was applied before the start.
     """
 
     restored: dict[str, int]
     arrived: list[Message] = field(default_factory=list)
     done: set[Message] = field(default_factory=set)
     given_up: set[Message] = field(default_factory=set)
+    passed: dict[str, int] = field(default_factory=dict)
 
     def open(self, name: str) -> list[Message]:
         """The messages of a log or lane that are not applied."""
@@ -54,7 +56,8 @@ class Oracle:
         if unfinished := self.open(log):
             whole_log = min(each.position for each in unfinished) - 1
         else:
-            whole_log = max([each.position for each in self.arrived if each.log == log], default=0)
+            latest = max([each.position for each in self.arrived if each.log == log], default=0)
+            whole_log = max(latest, self.passed.get(log, 0))
         lane = max([each.position for each in self.done if each.name == name], default=0)
         return max(whole_log, lane, self.restored.get(log, 0), self.restored.get(name, 0))
 

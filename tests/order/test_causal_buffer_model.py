@@ -2,21 +2,21 @@
 
 from __future__ import annotations
 
-from typing import Any
-
 import pytest
-from hypothesis import settings
 from hypothesis import strategies as st
-from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
+from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
 from flocktime.order import CausalBuffer, CausalBufferFull, Delivery, VersionVector, causal_buffer, held
+from tests.machines import run_machine
 from tests.order.causal_oracle import Message, Oracle
+from tests.reach import sometimes
 
 #: ``lost`` never arrives.
 NAMES = ["a", "b", "c#0", "c#1", "c#", "lost"]
 MAX_WAIT = 30.0
 DEADLINE = 120 * MAX_WAIT
 FALSE_CLAIMS = [{"a": 2**60}, {"c#0": 2**60}, {"c": 2**60}, {"lost": 3}, {"b#1": 5}]
+CRASHES = st.sampled_from([False, False, False, False, True])
 
 
 class ConsumerAgainstOracle(RuleBasedStateMachine):
@@ -43,6 +43,8 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
         self.moved: set[str] = set()
         self.moved_at: dict[str, float] = {}
         self.paused: set[str] = set()
+        #: The lanes that kept at least two messages after their latest ``done``.
+        self.lagging: set[str] = set()
         self.next = {
             log: sum(each.position <= self.rows.get(log, 0) for each in messages) for log, messages in self.sent.items()
         }
@@ -60,9 +62,38 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
         for cause in causes:
             whole_log = data.draw(st.sampled_from([False, False, True]))
             after |= cause.after | VersionVector({cause.log if whole_log else cause.name: cause.position})
+        self.append(name, skipped, after)
+
+    def append(self, name: str, skipped: int, after: VersionVector) -> None:
+        """Add a message to the end of its log."""
         messages = self.sent[name.split("#")[0]]
         position = 1 + skipped + (messages[-1].position if messages else 0)
         messages.append(Message(name, position, after))
+
+    @rule(data=st.data(), logs=st.lists(st.sampled_from("abc"), min_size=3, max_size=8))
+    def work(self, data: st.DataObject, logs: list[str]) -> None:
+        """Messages arrive, and some are applied. Single rules hardly ever get that far before the next crash."""
+        for log in logs:
+            self.arrive(log)
+            self.pop()
+            if data.draw(st.booleans()):
+                self.apply(data, crash=data.draw(CRASHES))
+
+    @rule(data=st.data(), name=st.sampled_from(["a", "b", "c#0"]), crash=st.booleans())
+    def lag(self, data: st.DataObject, name: str, crash: bool) -> None:
+        """The consumer lags behind a lane: three messages arrive, one is applied, a fourth arrives, and the second is applied."""
+        self.catch_up()  # Otherwise, an earlier message would nearly always block the lane.
+        self.start()
+        log = name.split("#")[0]
+        for _ in range(4):
+            self.append(name, 0, VersionVector())
+        for _ in self.sent[log][self.next[log] : -1]:
+            self.arrive(log)
+        self.pop()
+        self.apply(data, crash=False)
+        self.arrive(log)
+        self.pop()
+        self.apply(data, crash)
 
     @rule(log=st.sampled_from("abc"))
     def arrive(self, log: str) -> None:
@@ -80,21 +111,19 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
             assert (after.ready, after.held, after.refused) == (before.ready, before.held, before.refused + 1)
             assert before.ready >= self.max_items or before.held >= self.max_items // 2
             self.paused.add(log)
+            if not self.oracle.open(log):  # Even a refused message shows that the skipped positions are empty.
+                self.oracle.passed[log] = message.position - 1
             return
         self.paused.discard(log)
         self.next[log] += 1
         if message.position <= max(self.oracle.restored.get(name, 0) for name in (message.name, message.log)):
             assert result == "duplicate"
-            self.oracle.restored[message.log] = self.position_without_open(message)
+            self.oracle.passed[log] = message.position
             return
         self.oracle.arrived.append(message)
         self.pushed_at[message] = self.now
+        sometimes(message.name in self.lagging, "a push to a lane that has kept two messages after a done")
         assert result == ("ready" if self.oracle.is_free(message) else "held")
-
-    def position_without_open(self, message: Message) -> int:
-        """A message that was applied before the restart counts as applied, if no earlier one of its log is open."""
-        before = self.oracle.restored.get(message.log, 0)
-        return before if self.oracle.open(message.log) else max(before, message.position)
 
     @rule(log=st.sampled_from("abc"), data=st.data())
     def arrive_again(self, log: str, data: st.DataObject) -> None:
@@ -123,6 +152,7 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
         assert (delivery.log, delivery.position) == (message.name, message.position)
         assert delivery.past == message.after | VersionVector({message.name: message.position})
         assert message not in self.saved, "delivered twice"
+        sometimes(delivery.missing, "a delivery with missing dependencies")
         if delivery.missing:
             assert delivery.missing.items() <= message.after.items()
             assert self.now >= min(self.pushed_at[each] for each in self.oracle.arrived) + MAX_WAIT
@@ -148,10 +178,13 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
             or any(each.is_covered(*item) and message.needs(*item) for item in message.after.items())
         ]
 
-    @precondition(lambda self: self.handled)
-    @rule(data=st.data(), crash=st.sampled_from([False, False, False, False, True]))
+    @rule(data=st.data(), crash=CRASHES)
     def apply(self, data: st.DataObject, crash: bool) -> None:
         """Save the effects of a message together with its position. Then the buffer hears of it, or the process crashes."""
+        sometimes(self.handled and not crash, "a message is done")
+        sometimes(self.handled and crash, "a crash between saving a message and done")
+        if not self.handled:
+            return
         delivery, message = self.handled.pop(data.draw(st.integers(0, len(self.handled) - 1)))
         self.saved.add(message)
         self.rows[message.name] = message.position
@@ -161,6 +194,11 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
         self.buffer.done(delivery)
         self.oracle.done.add(message)
         self.moved.add(message.log)
+        kept = [each for each in self.oracle.arrived if each.name == message.name and each not in self.oracle.done]
+        if len(kept) >= 2:
+            self.lagging.add(message.name)
+        else:
+            self.lagging.discard(message.name)
 
     @rule()
     def save_logs(self) -> None:
@@ -194,8 +232,11 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
 
     def teardown(self) -> None:
         """In the end every message is delivered once, whatever is missing."""
-        if not hasattr(self, "buffer"):
-            return
+        if hasattr(self, "buffer"):
+            self.catch_up()
+
+    def catch_up(self) -> None:
+        """Restart, and apply all messages that have been sent."""
         self.start()
         while len(self.saved) < sum(len(self.sent[log]) for log in "abc"):
             before = len(self.saved)
@@ -203,14 +244,15 @@ class ConsumerAgainstOracle(RuleBasedStateMachine):
                 for _ in self.sent[log]:
                     self.arrive(log)
             self.now += DEADLINE
-            while self.buffer.stats().ready or (self.buffer.due or self.now + 1) <= self.now:
-                self.pop()
+            self.pop()
+            while self.handled or (self.buffer.due or self.now + 1) <= self.now:
                 for delivery, message in self.handled:
                     self.saved.add(message)
                     self.rows[message.name] = message.position
                     self.buffer.done(delivery)
                     self.oracle.done.add(message)
                 self.handled = []
+                self.pop()
             assert len(self.saved) > before
 
 
@@ -221,5 +263,6 @@ def _small_limits(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(causal_buffer, "MOST_EXAMINED", 1)
 
 
-TestConsumerAgainstOracle: Any = ConsumerAgainstOracle.TestCase
-TestConsumerAgainstOracle.settings = settings(stateful_step_count=40)
+def test_the_buffer_agrees_with_the_oracle() -> None:
+    """Each message is delivered once, after its dependencies or with the names of those that are missing."""
+    run_machine(ConsumerAgainstOracle, steps=40)
