@@ -19,6 +19,7 @@ from tests.logs.samples import text_of
         "messages:4812:%b %d %H:%M:%S web cron[7]: started",
         "4812:%b %d %H:%M:%S web cron[7]: started",
         "a.log-%b %d %H:%M:%S web cron[7]: started",
+        "syslog-%b %d %H:%M:%S web cron[7]: started",
         "a.log-4812-%Y-%m-%d %H:%M:%S started",
         "812-%b %d %H:%M:%S web cron[7]: started",
         "getty@tty1.log:%b %d %H:%M:%S web cron[7]: started",
@@ -60,4 +61,12 @@ def test_a_name_with_a_date_stays_with_its_record(merge):
     records = ["2026-11-20 14:05:07 started", "2026-11-20 14:05:08 deleted", "2026-11-20 14:05:09 done"]
     records[1] += "\nsnapshot-2026-10-01 03:00:00\ndb.log-2026-10-02_03:00:00.gz"
     code, output, _ = merge("--no-prefix", shop=records)
+    assert (code, output) == (0, text_of(records))
+
+
+def test_a_duration_after_the_time_is_no_offset(merge):
+    """``+1500ms`` does not mean 15 hours ahead of UTC."""
+    records = [f"2026-11-20 14:05:0{second} started" for second in range(4)]
+    records[2] = records[2].replace("started", "+1500ms slow query")
+    code, output, _ = merge("--no-prefix", shop=records[::2], other=records[1::2])
     assert (code, output) == (0, text_of(records))
