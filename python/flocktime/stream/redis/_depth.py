@@ -53,11 +53,19 @@ def _parts_of(value: Any) -> Iterable[object]:
         return value.values()
     if isinstance(value, list | tuple | set | frozenset | deque):
         return value
-    if fields := getattr(type(value), "__dataclass_fields__", None):
+    kind = type(value)
+    if fields := _field_names(kind):
         return [[getattr(value, name, None) for name in fields]]
-    if type(value) is SimpleNamespace or hasattr(type(value), "model_dump"):  # pydantic
-        return [vars(value)]
+    if kind is SimpleNamespace or hasattr(kind, "model_dump"):  # pydantic
+        return [getattr(value, "__dict__", None), getattr(value, "__pydantic_extra__", None)]
     return ()
+
+
+def _field_names(kind: type) -> Iterable[str]:
+    """The fields of a dataclass, or of a class of msgspec or attrs."""
+    if attributes := getattr(kind, "__attrs_attrs__", None):
+        return [each.name for each in attributes]
+    return getattr(kind, "__dataclass_fields__", None) or getattr(kind, "__struct_fields__", ())
 
 
 def _too_deep(limit: int) -> ValueError:
