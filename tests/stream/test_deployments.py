@@ -192,6 +192,19 @@ def test_a_second_save_keeps_the_interrupted_pane() -> None:
     asyncio.run(main())
 
 
+def test_a_replaced_pane_is_not_repeated() -> None:
+    """After a restart, the interrupted pane would overwrite the newer pane that ``feed`` has returned."""
+    query = QUERY.windowed.stream.window(fs.Tumbling(10), by="key", early=fs.Count(1)).agg(n=fs.count())
+    run = query.start()
+    try:
+        for _ in run.panes(LOG[:1]):
+            sys.exit()
+    except SystemExit:
+        assert [pane.value for pane in query.start(state=run.save()).panes([], finish=False)] == [{"n": 1}]
+        assert [pane.value for pane in run.feed(LOG[:1])] == [{"n": 2}]
+        assert list(query.start(state=run.save()).panes([], finish=False)) == []
+
+
 def test_an_exit_after_saving_repeats_nothing() -> None:
     """A pane that ``save`` has acknowledged stays handled if the program then exits and saves again."""
     run = QUERY.start()
@@ -234,6 +247,21 @@ def test_other_fields_of_a_key_are_refused(fields: Any, monkeypatch: pytest.Monk
     state = run.save()
     monkeypatch.setitem(globals(), "Shop", make_dataclass("Shop", fields, frozen=True))
     with pytest.raises(fs.InvalidState, match="keys that by returns"):
+        QUERY.start(state=state)
+
+
+@dataclass(frozen=True)
+class Visit:
+    shop: Shop
+
+
+def test_a_renamed_field_of_a_nested_key_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    """The new field's default would silently replace the saved value."""
+    run = QUERY.start()
+    run.feed([{"at": 1, "key": Visit(Shop("a"))}])
+    state = run.save()
+    monkeypatch.setitem(globals(), "Shop", make_dataclass("Shop", [("title", str, "")], frozen=True))
+    with pytest.raises(fs.InvalidState, match="had the field 'name'"):
         QUERY.start(state=state)
 
 

@@ -42,6 +42,18 @@ def test_the_thresholds_of_a_jump(synchronised: bool, offset_us: float, jumps: b
     assert bool(result.jump_us) == jumps
 
 
+@pytest.mark.parametrize(
+    ("offset_us", "os_offset_us", "jump_us"),
+    [(HOUR_US, HOUR_US, HOUR_US), (HOUR_US, 0.0, 0.0), (-HOUR_US, -HOUR_US, 0.0)],
+)
+def test_a_synchronised_clock_jumps_only_forward_with_its_os(
+    offset_us: float, os_offset_us: float, jump_us: float
+) -> None:
+    """The peers alone cannot cause a large jump. Even with the operating system's clock, they cannot cause a jump back."""
+    result = correction(votes(offset_us, offset_us, offset_us, offset_us), os_offset_us=os_offset_us)
+    assert result.jump_us == jump_us
+
+
 def test_a_jump_needs_a_quorum() -> None:
     """Two clocks that are far apart do not show which one is right."""
     assert correction(votes(HOUR_US), synchronised=False) == Correction(
