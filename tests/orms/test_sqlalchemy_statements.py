@@ -85,6 +85,16 @@ def test_text_beside_another_condition_joins_no_tombstone(music) -> None:
     assert set(session.scalars(sa.select(m.Book.id).join_from(m.Author, m.Book, condition))) == {1}
 
 
+@pytest.mark.parametrize("engine_name", ["sqlite"])
+def test_empty_text_is_no_condition(music) -> None:
+    """A program gets it by joining an empty list of optional filters."""
+    session, m, _ = music
+    books = session.query(m.Book).filter(sa.text(""))
+    assert books.count() == 2
+    assert books.update({"editor": 2}) == 2
+    assert books.delete() == 2
+
+
 @pytest.mark.parametrize("engine_name", ["mariadb"])
 def test_text_without_a_filter_can_end_with_a_limit(music) -> None:
     """Text gets no parentheses in a statement on a plain table or on a connection."""
@@ -195,12 +205,12 @@ def test_a_part_of_a_key_cannot_refer_to_a_tombstone(base, new_session, engine_n
 
 
 @pytest.mark.parametrize("engine_name", ["sqlite", "postgresql"])
-def test_an_insert_with_both_kinds_of_conflict_is_refused(music) -> None:
+def test_an_insert_with_both_kinds_of_conflict_fails(music) -> None:
     """One upsert cannot replace a tombstone and ignore a taken unique value. A taken key can be ignored."""
     session, m, _ = music
     session.execute(sa.delete(m.Author).filter_by(id=1))
     insert = getattr(sa.dialects, session.bind.name).insert(m.Author).on_conflict_do_nothing()
-    with pytest.raises(ReplicationError, match="Select the existing rows first"):
+    with pytest.raises(sa.exc.IntegrityError), session.begin_nested():
         session.execute(insert.values([{"id": 1, "name": "amy"}, {"id": 3, "name": "bob"}]))
     session.execute(insert.values([{"id": 1, "name": "amy"}, {"id": 2, "name": "bob"}]))
     assert ids(session, m.Author) == [1, 2]

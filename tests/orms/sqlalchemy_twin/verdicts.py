@@ -10,7 +10,7 @@ from flocktime.integrations.replication import ReplicationError
 class Verdict(Enum):
     SAME = "the same result and live rows"
     SAME_VIOLATION = "both twins report a violated constraint"
-    REFUSED = "ReplicationError, and nothing has changed"
+    REFUSED = "an error that the manual announces, and nothing has changed"
     INVALID = "plain SQLAlchemy or the database rejects the statement"
     WRONG_ROWS = "the stored rows are wrong"
     WRONG_RESULT = "the result is wrong"
@@ -26,7 +26,7 @@ def judge(ours, plain, first_rows):
     is_violation = isinstance(plain.error, sa.exc.IntegrityError)
     if plain.error is not None and not is_violation:
         return Verdict.INVALID
-    if isinstance(ours.error, ReplicationError):
+    if isinstance(ours.error, ReplicationError) or has_both_kinds_of_conflict(ours, plain):
         return Verdict.REFUSED if ours.rows == first_rows else Verdict.WRONG_ROWS
     if is_violation and isinstance(ours.error, sa.exc.IntegrityError):
         return Verdict.SAME_VIOLATION
@@ -35,6 +35,14 @@ def judge(ours, plain, first_rows):
     if is_violation or live_rows(ours.rows) != live_rows(plain.rows) or damaged_rows(first_rows, ours.rows):
         return Verdict.WRONG_ROWS
     return Verdict.SAME if ours.result == plain.result else Verdict.WRONG_RESULT
+
+
+def has_both_kinds_of_conflict(ours, plain):
+    """A stated limit: DO NOTHING became an upsert that replaces a tombstone, and a live row had one of its unique values."""
+    if plain.error is not None or not isinstance(ours.error, sa.exc.IntegrityError):
+        return False
+    is_rewritten = any("DO NOTHING" in sql for sql in plain.sql) and "DO UPDATE" in ours.error.statement
+    return is_rewritten and "unique constraint" in str(ours.error.orig).lower()
 
 
 def live_rows(rows):

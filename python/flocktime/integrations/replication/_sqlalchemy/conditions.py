@@ -15,8 +15,9 @@ class _Enclosed(sa.Grouping[Any]):
 
 @compiles(_Enclosed)
 def _compile_enclosed(condition: _Enclosed, compiler: Any, **options: Any) -> str:
-    """The line break ends a comment at the end of the text."""
-    return f"({compiler.process(condition.element, **options)}\n)"
+    """The line break ends a comment at the end of the text. SQLAlchemy omits an empty condition."""
+    sql = compiler.process(condition.element, **options)
+    return f"({sql}\n)" if sql else ""
 
 
 def enclosed(condition: Any) -> Any:
