@@ -16,7 +16,7 @@ else:
         """``typing.final`` without the import, which also holds at run time, as for a compiled class."""
 
         def refuse(_: object) -> None:
-            raise TypeError(f"type 'flocktime.{kind.__name__}' is not an acceptable base type")
+            raise TypeError(f"type '{kind.__module__}.{kind.__name__}' is not an acceptable base type")
 
         kind.__init_subclass__ = classmethod(refuse)
         return kind
