@@ -68,7 +68,7 @@ def test_random_statements(compare, rng, engine_name, count) -> None:
     assert succeeded == offered
     assert verdicts[Verdict.SAME] > 0.7 * count
     assert verdicts[Verdict.SAME_VIOLATION] > 0
-    assert verdicts[Verdict.REFUSED] < 0.02 * count
+    assert verdicts[Verdict.REFUSED] + verdicts[Verdict.BOTH_CONFLICTS] < 0.02 * count
 
 
 @pytest.mark.parametrize("fault", FAULTS)

@@ -10,7 +10,8 @@ from flocktime.integrations.replication import ReplicationError
 class Verdict(Enum):
     SAME = "the same result and live rows"
     SAME_VIOLATION = "both twins report a violated constraint"
-    REFUSED = "an error that the manual announces, and nothing has changed"
+    REFUSED = "ReplicationError, and nothing has changed"
+    BOTH_CONFLICTS = "the IntegrityError that the manual announces for ON CONFLICT DO NOTHING"
     INVALID = "plain SQLAlchemy or the database rejects the statement"
     WRONG_ROWS = "the stored rows are wrong"
     WRONG_RESULT = "the result is wrong"
@@ -26,7 +27,9 @@ def judge(ours, plain, first_rows):
     is_violation = isinstance(plain.error, sa.exc.IntegrityError)
     if plain.error is not None and not is_violation:
         return Verdict.INVALID
-    if isinstance(ours.error, ReplicationError) or has_both_kinds_of_conflict(ours, plain):
+    if has_both_kinds_of_conflict(ours, plain):
+        return Verdict.BOTH_CONFLICTS
+    if isinstance(ours.error, ReplicationError):
         return Verdict.REFUSED if ours.rows == first_rows else Verdict.WRONG_ROWS
     if is_violation and isinstance(ours.error, sa.exc.IntegrityError):
         return Verdict.SAME_VIOLATION
