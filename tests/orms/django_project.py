@@ -9,6 +9,7 @@ import django
 import pymysql
 from django.conf import settings
 from django.db import connections
+from django.db.models.signals import class_prepared
 from django.test import override_settings
 
 pymysql.install_as_MySQLdb()
@@ -21,6 +22,10 @@ settings.configure(
     SECRET_KEY="for tests",
 )
 django.setup()
+
+#: Signals identify a model by its address. A new model at the address of a collected model would get that model's receivers.
+_kept_models = []
+class_prepared.connect(lambda sender, **_: _kept_models.append(sender), weak=False)
 
 
 def settings_of(url) -> dict:

@@ -20,9 +20,6 @@ from tests.orms.django_twin.schemas import DEFAULT_KEY, Reference, Rows, Schema,
 
 _EXPRESSIONS = {name: getattr(models, name) for name in ("Count", "Exists", "F", "OuterRef", "Q", "Subquery")}
 
-#: Signals identify a model by its address, so a new model must never get the address of a collected model.
-_kept_models: list[Any] = []
-
 
 @dataclass
 class Effect:
@@ -48,7 +45,6 @@ class Database:
         self._models = {name: self._define(table) for name, table in schema.tables.items()}
         proxies = {f"{name}Proxy": self._define_proxy(model) for name, model in self._models.items()}
         self._names = self._models | proxies
-        _kept_models.extend(self._names.values())
         for model in self._names.values():
             assert not model.check()
             if schema.has_receivers:
