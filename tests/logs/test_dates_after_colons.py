@@ -20,6 +20,8 @@ from tests.logs.samples import text_of
         "4812:%b %d %H:%M:%S web cron[7]: started",
         "a.log-%b %d %H:%M:%S web cron[7]: started",
         "syslog-%b %d %H:%M:%S web cron[7]: started",
+        "auth.log-2-%b %d %H:%M:%S web cron[7]: started",
+        "messages-20261120-2-%b %d %H:%M:%S web cron[7]: started",
         "a.log-4812-%Y-%m-%d %H:%M:%S started",
         "812-%b %d %H:%M:%S web cron[7]: started",
         "getty@tty1.log:%b %d %H:%M:%S web cron[7]: started",
