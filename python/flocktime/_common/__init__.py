@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
-from flocktime._common.eager_imports import keep_imports_eager
+import sys
 
-keep_imports_eager()
+if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
+    from flocktime._common.eager_imports import may_be_lazy_outside_flocktime
+
+    sys.set_lazy_imports_filter(may_be_lazy_outside_flocktime(sys.get_lazy_imports_filter()))
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:

@@ -6,17 +6,17 @@ a forked child, where an import can recurse or deadlock.
 
 from __future__ import annotations
 
-import sys
+from collections.abc import Callable
+
+Filter = Callable[[str | None, str, tuple[str, ...] | None], bool]
 
 
-def keep_imports_eager() -> None:
-    """Add a filter in front of the program's own filter, but only if all imports are lazy."""
-    if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
-        earlier = sys.get_lazy_imports_filter()
+def may_be_lazy_outside_flocktime(earlier: Filter | None) -> Filter:
+    """Return a filter that passes all other imports to the program's own filter, if it has one."""
 
-        def may_be_lazy(importer: str | None, name: str, fromlist: tuple[str, ...] | None) -> bool:
-            if (importer or "").partition(".")[0] == "flocktime":
-                return False
-            return earlier is None or bool(earlier(importer, name, fromlist))
+    def may_be_lazy(importer: str | None, name: str, fromlist: tuple[str, ...] | None) -> bool:
+        if (importer or "").partition(".")[0] == "flocktime":
+            return False
+        return earlier is None or bool(earlier(importer, name, fromlist))
 
-        sys.set_lazy_imports_filter(may_be_lazy)
+    return may_be_lazy
