@@ -30,6 +30,7 @@ class Queries(Choices):
         self.parameters = {}
         self.execution_options = self._execution_options(tenant)
         self.encloses_text = False
+        self.has_bare_text = False
 
     def _execution_options(self, tenant):
         options = {
@@ -136,6 +137,8 @@ class Queries(Choices):
         # A stated limit: plain SQLAlchemy applies the criteria of a subclass only to the last operand of bare text.
         if self.encloses_text or any(each.model is self.m.Novel for each in sources):
             sql = f"({sql})"
+        else:
+            self.has_bare_text = True
         column = self.column(source)
         return self.pick(sa.text(sql), sa.literal_column(sql, sa.Boolean), column.op("= 1 OR 2 =")(column))
 

@@ -168,7 +168,10 @@ class Statement(Queries):
         target = sources[0]
         statement = statement.where(*self.conditions(min(depth, self.pick(1, 1, 2)), sources))
         if statement.is_update or len(sources) == 1:
-            statement = statement.options(*self.criteria())
+            criteria = self.criteria()
+            # A stated limit: plain SQLAlchemy applies loader criteria only to the last operand of bare text.
+            if not self.has_bare_text:
+                statement = statement.options(*criteria)
         options = {"synchronize_session": self.pick("auto", "auto", "fetch", "evaluate", False)}
         loaded = []
         if target.model:
