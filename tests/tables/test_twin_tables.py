@@ -18,7 +18,7 @@ from tests.tables.setups import REFUSED, SETUPS, WITH_SHORTCUT, WITHOUT_SHORTCUT
 from tests.tables.storage import Database, through_pgbouncer
 from tests.tables.watching import shortcut_inserts
 
-pytestmark = [pytest.mark.processes, pytest.mark.usefixtures("psycopg")]
+pytestmark = pytest.mark.processes
 
 #: The set-ups that run without ``--campaign``.
 USUAL_SETUPS = ["plain", "columns", "partitions", "unique", "rounded", "row_trigger", "no_update_grant"]
@@ -40,11 +40,6 @@ DEFAULT_GRANTS = """ALTER DEFAULT PRIVILEGES GRANT SELECT, INSERT, UPDATE, DELET
 
 def pytest_generate_tests(metafunc):
     metafunc.parametrize("setup", SETUPS if metafunc.config.getoption("--campaign") else USUAL_SETUPS)
-
-
-@pytest.fixture
-def psycopg():
-    return pytest.importorskip("psycopg")
 
 
 class Twin:
@@ -131,7 +126,9 @@ def new_database(host, name, setup, unit):
 
 
 @pytest.fixture
-def twins(postgres, setup, unit, caplog):
+def twins(request, setup, unit, caplog):
+    pytest.importorskip("psycopg")  # before the server starts
+    postgres = request.getfixturevalue("postgres")
     with ExitStack() as stack:
         databases = [stack.enter_context(new_database(postgres, name, setup, unit)) for name in ("general", "shortcut")]
         if setup == "pgbouncer":
