@@ -25,6 +25,9 @@ from tests import waiting
 
 until = partial(waiting.until, pause_s=0.1)
 
+#: By default, Flink listens on every interface, where anyone could submit code.
+LOOPBACK = dict.fromkeys(["rest.bind-address", "jobmanager.bind-host", "taskmanager.bind-host"], "127.0.0.1")
+
 
 class Cluster:
     """One JobManager and two TaskManagers, each in a session of its own."""
@@ -39,6 +42,7 @@ class Cluster:
 
     def _start(self, script: str, name: str) -> subprocess.Popen[bytes]:
         settings = {
+            **LOOPBACK,
             "jobmanager.rpc.address": "127.0.0.1",
             "jobmanager.rpc.port": self.rpc,
             "jobmanager.memory.process.size": "1000m",
@@ -108,6 +112,14 @@ class Cluster:
         """Let a job close all windows and end."""
         self.ask(f"/jobs/{job}/stop", {"drain": True, "targetDirectory": f"file://{self.folder}/savepoints"})
 
+    def suspend(self, job: str) -> str:
+        """End a job with a savepoint, and return the savepoint's path."""
+        request = self.ask(f"/jobs/{job}/stop", {"targetDirectory": f"file://{self.folder}/savepoints"})["request-id"]
+        outcome = until(lambda: self.ask(f"/jobs/{job}/savepoints/{request}").get("operation"))
+        assert "location" in outcome, outcome
+        until(lambda: job not in self.running_jobs())
+        return str(outcome["location"])
+
     def stop(self) -> None:
         """End all processes. None may be left in their sessions."""
         for process in self.processes.values():
@@ -137,6 +149,7 @@ def environment(cluster: Cluster | None, parallelism: int, **settings: str) -> T
         {"execution.target": "remote", "rest.address": "127.0.0.1", "rest.port": str(cluster.rest)} if cluster else {}
     )
     common = {
+        **LOOPBACK,
         "parallelism.default": str(parallelism),
         "pipeline.auto-watermark-interval": "0 ms",  # a watermark for each record
         "table.local-time-zone": "Asia/Kolkata",  # windows do not depend on it

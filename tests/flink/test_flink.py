@@ -3,7 +3,6 @@
 from __future__ import annotations
 
 import csv
-import threading
 from collections import Counter
 from pathlib import Path
 from random import Random
@@ -19,6 +18,7 @@ from examples.flights.flights import read_flights
 import flocktime.stream as fs
 from flocktime.stream.flink import ArrivalsStepBack, run_on_flink
 from tests.flink.clusters import Cluster, environment, until
+from tests.flink.topics import running
 
 SECOND = 1_000_000
 STREAM = fs.Stream(time="at", arrival="received", unit="us", max_delay=2)
@@ -198,12 +198,11 @@ def test_a_killed_taskmanager_changes_nothing(cluster: Cluster, rng: Random, tmp
         "execution.checkpointing.interval": "200 ms",
         "execution.checkpointing.dir": f"file://{tmp_path}/state",
     }
-    on = environment(cluster, 1, **checkpoints)
-    create(on, tmp_path, **{"source.monitor-interval": "50 ms"})
-    running = threading.Thread(target=run_on_flink, args=(TUMBLING, on), daemon=True)
-    running.start()
-    until(cluster.running_jobs)
-    [job] = cluster.running_jobs()
+
+    def submit() -> None:
+        on = environment(cluster, 1, **checkpoints)
+        create(on, tmp_path, **{"source.monitor-interval": "50 ms"})
+        run_on_flink(TUMBLING, on)
 
     def add(records: Log, file: str) -> None:
         write(records, tmp_path / "records" / file)
@@ -213,15 +212,41 @@ def test_a_killed_taskmanager_changes_nothing(cluster: Cluster, rng: Random, tmp
         late = sum(isinstance(outcome, fs.Aside) for outcome in TUMBLING.start().feed(log[:read_until]))
         until(lambda: len(read(tmp_path / "asides")) == late)
 
-    add(log[:50_000], "1.csv")
-    wait(50_000)
-    until(lambda: cluster.checkpoints(job) >= 2)
-    assert read(tmp_path / "results")
-    add(log[50_000:], "2.csv")
-    cluster.kill_taskmanager(job)
-    wait(100_000)
-    until(lambda: cluster.late_records(job))
-    assert sum(cluster.late_records(job)) == 0
-    cluster.finish(job)
-    until(lambda: not running.is_alive())
+    with running(cluster, submit) as submitted:
+        assert not submitted.done(), submitted.result()
+        [job] = cluster.running_jobs()
+        add(log[:50_000], "1.csv")
+        wait(50_000)
+        until(lambda: cluster.checkpoints(job) >= 2)
+        assert read(tmp_path / "results")
+        add(log[50_000:], "2.csv")
+        cluster.kill_taskmanager(job)
+        wait(100_000)
+        until(lambda: cluster.late_records(job))
+        assert sum(cluster.late_records(job)) == 0
+        cluster.finish(job)
+        until(submitted.done)
+        submitted.result()
     compare(TUMBLING, log, tmp_path)
+
+
+def test_a_restart_hides_the_error_but_not_the_metric(cluster: Cluster, rng: Random, tmp_path: Path) -> None:
+    """As the reference warns, the job fails only once, and then drops the record. ``numLateRecordsDropped`` shows the loss."""
+    log = a_log(rng, late=0)
+    checkpoints = {"execution.checkpointing.interval": "200 ms", "execution.checkpointing.dir": tmp_path.as_uri()}
+
+    def submit() -> None:
+        on = environment(cluster, 1, **checkpoints)
+        create(on, tmp_path, **{"source.monitor-interval": "50 ms"})
+        write(log[1:], tmp_path / "records" / "1.csv")
+        run_on_flink(TUMBLING, on)
+
+    with running(cluster, submit) as submitted:
+        [job] = cluster.running_jobs()
+        until(lambda: read(tmp_path / "results"))  # Flink commits them with a checkpoint.
+        assert sum(until(lambda: cluster.late_records(job))) == 0
+        write(log[:1], tmp_path / "records" / "2.csv")
+        until(lambda: sum(cluster.late_records(job)) == 1)
+        assert cluster.ask(f"/jobs/{job}/checkpoints")["counts"]["restored"] == 1
+        assert not submitted.done()
+    assert read(tmp_path / "asides") == []
