@@ -54,6 +54,26 @@ def test_retention_of_old_transactions_is_no_loss(broker: Broker, settings: Sett
     assert "deleted" not in caplog.text
 
 
+def test_a_restart_does_not_reread_old_transactions(broker: Broker, settings: Settings) -> None:
+    """The markers of a backlog are dated today, unlike its messages. A restart still reads back only to the open windows."""
+    log, read = a_log(1300, now() - DAY), list[Any]()
+
+    def decode(value: bytes) -> Any:
+        read.append(value)
+        return json.loads(value)
+
+    broker.create(settings.topic)
+    for first in range(0, 1200, 400):
+        broker.send(settings.topic, log[first : first + 400], "commit")
+    with running(settings) as before:
+        until(lambda: before.has(truth(settings, log[:1200])) and positions(broker, settings) == [1203])
+    broker.send(settings.topic, log[1200:], "commit")
+    with running(settings, decode=decode) as after:
+        until(lambda: before.table | after.table == truth(settings, log), lambda: after)
+    assert 100 < len(read) < 200
+    assert after.asides == []
+
+
 def test_the_remedy_for_messages_from_the_future(broker: Broker, settings: Settings, caplog: Any) -> None:
     """On a default topic, the warning's entry makes a stuck group count its late records. A new group has the same table."""
     good = a_log(200, now() - HOUR, partitions=2)

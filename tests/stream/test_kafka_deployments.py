@@ -238,6 +238,42 @@ def test_a_restart_reads_only_the_open_day(caplog: pytest.LogCaptureFixture) -> 
     assert "changed" not in caplog.text
 
 
+def test_a_restart_skips_what_only_the_lookup_finds() -> None:
+    """The broker dates a transaction marker itself, so the lookup by timestamp finds the first marker of an old backlog."""
+
+    class Transactional(Job):
+        def list_offsets(self, request: dict[Any, Any], **options: object) -> object:
+            [(partition, spec)] = request.items()
+            if spec._value < 0:
+                return super().list_offsets(request, **options)
+            return kafka_job._answer(SimpleNamespace(offset=1), partition)
+
+    job = Transactional(punctual(range(0, 3700, 10)))
+    job.deploy(Timing().query(), 303)
+    job.deploy(Timing().query())
+    assert 290 <= job.read[0] <= 300
+    assert (job.counted(), job.asides) == (set(range(366)), [])
+
+
+def test_a_restart_rebuilds_a_window_after_a_moved_offset() -> None:
+    """The first needed message is then the moved offset. A restart that always began there would omit the whole hour."""
+    job = Job(punctual(range(0, 3700, 10)))
+    job.commit = {"offset": 100, "metadata": "", "leader_epoch": None}
+    job.deploy(Timing(3600, 3600).query(), 200)
+    job.deploy(Timing(3600, 3600).query())
+    assert job.counted() == set(range(360))
+
+
+def test_a_restart_rebuilds_a_longer_window_after_old_offsets() -> None:
+    """Offsets of 0.2.0 do not reveal that the window has grown, so the open window needs messages that were not needed before."""
+    job = Job(punctual(range(0, 3700, 10)))
+    job.deploy(Timing().query(), 200)
+    job.keep_metadata(6)
+    job.table.clear()
+    job.deploy(Timing(3600, 3600).query())
+    assert job.counted() == set(range(360))
+
+
 @pytest.mark.parametrize(("skew", "drift"), [(300, 0), (-300, 0), (10, 1)])
 def test_the_advice_for_a_wrong_clock_works_at_once(skew: int, drift: int, caplog: pytest.LogCaptureFixture) -> None:
     """A new group with the advised lateness completes the table, whether the clock is ahead, behind or drifting."""
