@@ -17,6 +17,7 @@ from examples.flights.flights import read_flights
 
 import flocktime.stream as fs
 from flocktime.stream.flink import ArrivalsStepBack, run_on_flink
+from tests.docs.pages import source
 from tests.flink.clusters import Cluster, environment, until
 from tests.flink.topics import running
 
@@ -189,6 +190,25 @@ def test_names_and_times_may_be_odd(tmp_path: Path) -> None:
     run_on_flink(query, on)
     assert sorted(read(tmp_path / "results")) == [["x", "-1000", "-600"], ["x", "-500", "-1"]]
     assert sorted((row[0], row[-1]) for row in read(tmp_path / "asides")) == [("-", "bad"), ("1", "bad")]
+
+
+def test_a_computed_column_replaces_a_filter(tmp_path: Path) -> None:
+    """The reference's column also works with ``arrival``, if ``asides`` has it too."""
+    on = environment(None, 1)
+    columns = "`at` BIGINT, received BIGINT, ms BIGINT"
+    tables = {
+        "records": f"{columns}, {source('reference/sql-and-flink.md', 'wanted AS')}",
+        "results": "window_start BIGINT, n BIGINT",
+        "asides": f"{columns}, wanted BIGINT, event_time TIMESTAMP(3), reason STRING",
+    }
+    for name, its_columns in tables.items():
+        storage = (
+            f"'connector' = 'filesystem', 'path' = '{tmp_path}/{name}', 'format' = 'csv', 'csv.null-literal' = '-'"
+        )
+        on.execute_sql(f"CREATE TABLE {name} ({its_columns}) WITH ({storage})")
+    (tmp_path / "records").write_text("1,1,5\n2,2,-\n3,3,7\n")
+    run_on_flink(STREAM.window(fs.Tumbling(1)).agg(n=fs.sum("wanted")), on)
+    assert read(tmp_path / "results") == [["0", "2"]]
 
 
 def test_a_killed_taskmanager_changes_nothing(cluster: Cluster, rng: Random, tmp_path: Path) -> None:

@@ -47,7 +47,7 @@ def both(tables):
     ("is_pattern", "topic_column"),
     [
         (False, ""),
-        (True, ", origin STRING METADATA FROM 'topic' VIRTUAL"),
+        (True, ", origin BYTES METADATA FROM 'topic' VIRTUAL"),
         (False, ", topic STRING NOT NULL METADATA VIRTUAL"),
     ],
 )

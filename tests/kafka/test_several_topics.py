@@ -3,6 +3,7 @@
 import json
 import time
 from contextlib import ExitStack, closing
+from textwrap import indent
 from uuid import uuid4
 
 import psycopg
@@ -57,12 +58,12 @@ class Shop:
             producer.produce(self.topic(topic), json.dumps(event), key, timestamp=ms)
         assert producer.flush(LIMIT_S) == 0
 
-    def collect(self, group="steps", member=None):
+    def collect(self, group="steps", member=None, changes=()):
         """Start a collector. A ``member`` is static, so it gets its partitions back at once after a kill."""
         settings = f'"group.id": "{self.name}-{group}"'
         if member is not None:
             settings += f', "group.instance.id": "{member}", "heartbeat.interval.ms": 200'
-        changes = [("localhost:9092", self.broker.address), ('"group.id": "steps"', settings)]
+        changes = [*changes, ("localhost:9092", self.broker.address), ('"group.id": "steps"', settings)]
         changes += [(f'"{name}"', f'"{self.topic(name)}"') for name in PARTITIONS]
         code = source(GUIDE, "# steps_collector.py", *changes)
         with self.log.open("a") as log:
@@ -161,10 +162,28 @@ def test_a_failed_insert_commits_nothing(shop, rng):
     shop.wait_for(history)
 
 
+def test_a_new_group_repairs_a_wrong_field(shop, rng):
+    """One topic has its own fields, so its messages are skipped. The guide's translation with a new group adds them."""
+    history = recent_orders(rng, range(100))
+    renamed = {"flocktime": "hlc", "order": "ref", "step": "status"}
+    for place, message in enumerate(history.messages):
+        if message.topic == "payments":
+            event = {renamed[field]: value for field, value in message.event.items()}
+            history.messages[place] = message._replace(event=event)
+    shop.send(history.messages)
+    shop.collect()
+    shop.wait_for_commit("payments", 100)
+    assert shop.log.read_text().count("skipped") == 100
+
+    parsing = "    event = json.loads(message.value())\n"
+    shop.collect(group="corrected", changes=[(parsing, parsing + indent(source(GUIDE, 'event["hlc"]'), "    "))])
+    shop.wait_for(history)
+
+
 def test_only_unstorable_events_are_skipped(shop):
     """All text that PostgreSQL accepts is stored. Other events are logged. SIGTERM then makes the collector leave its group."""
     good = ["paiement\u00a0reçu", "支払い\u3000完了", "پرداخت\u200cشده", "paid\tin full"]
-    bad = ["a\0b", "\ud83d", "x" * 5000, None, ["paid"]]
+    bad = ["a\0b", "\ud83d", "x" * 5000, None, False, ["paid"]]
     clock = Clock()
     values = [None, b"\xff", "[" * 100_000, "7", json.dumps({"flocktime": "noon", "order": 7, "step": "paid"})]
     values += [json.dumps({"flocktime": str(clock.now()), "order": 7, "step": step}) for step in bad + good]
