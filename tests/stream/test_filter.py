@@ -95,3 +95,16 @@ def test_what_cannot_filter_is_refused():
     for function in "is_sale", asyncio.sleep:
         with pytest.raises(TypeError, match="ordinary function"):
             SALES.filter(function)
+
+
+def test_a_sampling_filter_makes_no_record_bad():
+    """A time as text makes the engine change its reader and ask the filter again, which may then omit the record."""
+    answers = iter([True, False, True, True])
+    stream = fs.Stream(time="at", unit="s").filter(lambda _: next(answers))
+    asides = []
+    [pane] = (
+        stream.window(fs.Tumbling(60))
+        .agg(n=fs.count())
+        .run([{"at": "1"}, {"at": "2"}, {"at": "3"}], aside=asides.append)
+    )
+    assert (pane.value, asides) == ({"n": 2}, [])
