@@ -3,7 +3,7 @@
 The CPU time of the Redis server is reported separately. The writer's thread works once per batch, so the writer is also measured
 at a low rate, where each batch contains a single event.
 
-Takes 3 min. Needs redis-server, and redis-py without hiredis.
+Takes 3 min. Needs redis-server, pydantic, and redis-py without hiredis.
 """
 
 from __future__ import annotations
@@ -16,6 +16,7 @@ import time
 from collections.abc import Callable, Iterable, Iterator, Sequence
 from contextlib import closing
 from functools import partial
+from operator import attrgetter
 from pathlib import Path
 from statistics import median
 from typing import NamedTuple
@@ -24,6 +25,7 @@ from uuid import uuid4
 
 import redis
 from benches.common.command import run
+from pydantic import BaseModel
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 from tests.redis_streams.server import Server
@@ -46,6 +48,17 @@ class Cost(NamedTuple):
 
     own_us: float
     redis_us: float
+
+
+class Item(BaseModel):
+    price: int
+    count: int
+
+
+class Order(BaseModel):
+    at: int
+    sku: str
+    items: list[Item]
 
 
 def event(number: int) -> dict[str, object]:
@@ -142,6 +155,30 @@ def add_full_speed(table: Table, client: redis.Redis, events: int, turns: int) -
         table.add(f"{name}: relative to the plain loop", relative, most=limit)
 
 
+def add_decode(table: Table, client: redis.Redis, events: int, turns: int) -> None:
+    """Measure a collector whose ``decode`` returns pydantic models with five nested items, beside one that reads dictionaries."""
+    items = [{"price": price, "count": 2} for price in range(5)]
+    with client.pipeline(transaction=False) as pipeline:
+        for number in range(1, events + 1):
+            order = {"at": 1000, "sku": f"s{number % 300}", "items": items}
+            pipeline.xadd("orders", {"json": json.dumps(order)}, id=f"1000000-{number}")
+        pipeline.execute()
+
+    def count_orders(client: redis.Redis, events: int, *, has_models: bool) -> None:
+        stream = fs.Stream(time=attrgetter("at") if has_models else "at", unit="s", max_delay=1)
+        query = stream.window(fs.Tumbling(60)).agg(n=fs.count())
+        decode = (lambda fields: Order.model_validate_json(fields["json"])) if has_models else None
+        with closing(results(query, client, "orders", name=str(uuid4()), retention=None, decode=decode)) as panes:
+            if (counted := next(panes).value["n"]) != events:
+                raise HarnessError(f"the collector has counted {counted} of {events} orders")
+
+    models, plain = (partial(count_orders, has_models=each) for each in (True, False))
+    costs = [(cost_of(models, client, events), cost_of(plain, client, events)) for _ in range(turns)]
+    table.add("results with a pydantic decode: CPU time per event", median(ours.own_us for ours, _ in costs), "us")
+    relative = median(ours.own_us / theirs.own_us for ours, theirs in costs)
+    table.add("results with a pydantic decode: relative to dictionaries", relative, most=4.4)
+
+
 def peak_kib(url: str, events: int) -> int:
     """The peak resident memory of a new process that reads the backlog."""
     with multiprocessing.get_context("spawn").Pool(1) as pool:
@@ -189,6 +226,7 @@ def speed(*, events: int, turns: int) -> Table:
         fill(client, events)
         add_low_rate(table, client, LOW_RATE_EVENTS)
         add_full_speed(table, client, events, turns)
+        add_decode(table, client, events, turns)
         short = peak_kib(server.url, events)
         fill(client, 10 * events)
         table.add("peak memory with ten times the backlog", peak_kib(server.url, 10 * events) / short, most=1.2)
