@@ -1,9 +1,9 @@
 """A whole job from Kafka into PostgreSQL, beside a hand-written loop, Pathway, Bytewax and Quix Streams.
 
 The engines read the same topic in turns, and must store the same rows. The limits apply to the median ratio of CPU times, for
-the collector and PostgreSQL together.
+the collector and PostgreSQL together. In the live shapes, flocktime and Pathway keep up with a producer instead.
 
-Takes 7 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the packages in benches/comparison/kafka_to_postgres/README.md.
+Takes 11 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the packages in benches/comparison/kafka_to_postgres/README.md.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from benches.common import command
-from benches.comparison.kafka_to_postgres.workload import SHAPES
+from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS, SHAPES
 from benches.comparison.pins import deviations
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
@@ -23,6 +23,7 @@ from tests.campaigns.common.processes import HarnessError
 if TYPE_CHECKING:
     from collections.abc import Collection, Sequence
 
+    from benches.comparison.kafka_to_postgres.servers import Servers
     from benches.comparison.kafka_to_postgres.trials import Backlog, Cost
 
 HERE = Path(__file__).parent
@@ -30,6 +31,7 @@ PEERS = ["pathway", "bytewax", "quix"]
 ENGINES = ["loop", "flocktime", *PEERS]
 #: These engines take the longest, and no limit depends on them. They run only in the first turn of the smaller shapes.
 SLOW_ENGINES = {"bytewax", "quix"}
+LIVE_ENGINES = ["flocktime", "pathway"]
 SMALLER_SHAPES = {"usual", "tenfold"}
 #: The highest acceptable CPU time of flocktime, by shape and by the engine that it is compared with.
 LIMITS = {
@@ -38,6 +40,7 @@ LIMITS = {
     ("tenfold", "loop"): 3.1,
     ("tenfold", "pathway"): 0.9,
     ("keys", "pathway"): 1.05,
+    ("partitions", "pathway"): 1.25,
 }
 
 
@@ -45,29 +48,35 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Measure the engines and print their table. Returns the exit code."""
     defaults = {
         "engines": ",".join(ENGINES),
-        "shapes": ",".join(SHAPES),
+        "shapes": ",".join([*SHAPES, *LIVE_PARTITIONS]),
         "messages": 100_000,
         "turns": 3,
         "restarts": 1,
+        "seconds": 15,
     }
     return command.run("comparison.kafka_to_postgres", __doc__, measure, arguments, **defaults)
 
 
-def measure(engines: str, shapes: str, messages: int, turns: int, restarts: int) -> Table:
+def measure(*, engines: str, shapes: str, messages: int, turns: int, restarts: int, seconds: int) -> Table:
     """Measure the engines on the shapes. The names of both are separated by commas."""
     engine_names = _chosen("engine", engines, ENGINES)
-    shape_names = _chosen("shape", shapes, SHAPES)
+    shape_names = _chosen("shape", shapes, [*SHAPES, *LIVE_PARTITIONS])
     if messages < 1 or turns < 1:
         raise ValueError(f"--messages and --turns must be at least 1, not {messages} and {turns}")
+    if seconds < 5:
+        raise ValueError(f"--seconds must be at least 5, not {seconds}")
     _check_environment(engine_names)
     # --help must work without the drivers.
     from benches.comparison.kafka_to_postgres.servers import running
     from benches.comparison.kafka_to_postgres.trials import Backlog, restart_seconds
 
-    settings = {"messages": messages, "turns": turns, "restarts": restarts}
+    settings = {"messages": messages, "turns": turns, "restarts": restarts, "seconds": seconds}
     table = Table("kafka_to_postgres", "JSON from Kafka, through keyed windows, into PostgreSQL", settings)
     with running(os.environ["KAFKA_JARS"]) as servers:
         for shape in shape_names:
+            if shape in LIVE_PARTITIONS:
+                _add_live_costs(table, servers, shape, [each for each in engine_names if each in LIVE_ENGINES], seconds)
+                continue
             backlog = Backlog(servers, shape, messages)
             running_engines = [each for each in engine_names if shape in SMALLER_SHAPES or each not in SLOW_ENGINES]
             costs = _take_turns(backlog, shape, running_engines, turns)
@@ -120,6 +129,23 @@ def _add_costs(table: Table, label: str, costs: list[Cost]) -> None:
     table.add("  in PostgreSQL", median(cost.postgres_us for cost in costs), "us")
     table.add("  peak memory", round(median(cost.peak_mib for cost in costs)), "MiB")
     table.add("  rows written", median(cost.rows_written for cost in costs))
+
+
+def _add_live_costs(table: Table, servers: Servers, shape: str, engines: list[str], seconds: int) -> None:
+    from benches.comparison.kafka_to_postgres.live import live_cost
+
+    costs = {engine: live_cost(servers, shape, engine, seconds) for engine in engines}
+    for engine, cost in costs.items():
+        table.add(f"{shape}: {engine}, CPU time per second", cost.total_ms, "ms")
+        table.add("  in the collector", cost.collector_ms, "ms")
+        table.add("  in PostgreSQL", cost.postgres_ms, "ms")
+        table.add("  transactions per second", cost.transactions_per_s)
+        table.add("  median delay", cost.median_delay_s, "s")
+        table.add("  peak memory", round(cost.peak_mib), "MiB")
+    if engines == LIVE_ENGINES:
+        table.add(
+            f"{shape}: flocktime relative to pathway", costs["flocktime"].total_ms / costs["pathway"].total_ms, "x"
+        )
 
 
 def _add_ratios(table: Table, shape: str, costs: dict[str, list[Cost]]) -> None:

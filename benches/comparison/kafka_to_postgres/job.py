@@ -8,10 +8,13 @@ import time
 from importlib import import_module
 from typing import NamedTuple
 
+from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS
+
 TABLE = "results"
 #: All engines except flocktime, which creates its own table, store their rows in this table.
 CREATE_TABLE = f"""CREATE TABLE {TABLE}
     (key text, window_start bigint, n bigint, total bigint, top bigint, PRIMARY KEY (key, window_start))"""
+CREATE_SESSIONS = f"CREATE TABLE {TABLE} (key bigint PRIMARY KEY, window_start bigint, steps text)"
 UPSERT = f"""INSERT INTO {TABLE} SELECT * FROM unnest(%s::text[], %s::bigint[], %s::bigint[], %s::bigint[], %s::bigint[])
     ON CONFLICT (key, window_start) DO UPDATE SET n = excluded.n, total = excluded.total, top = excluded.top"""
 
@@ -30,6 +33,11 @@ class Job(NamedTuple):
     state_folder: str
 
     @property
+    def is_live(self) -> bool:
+        """Whether the job collects the steps of orders, instead of aggregating a backlog of readings."""
+        return self.shape in LIVE_PARTITIONS
+
+    @property
     def url(self) -> str:
         """The address of the database."""
         return f"postgresql://postgres@/{self.name}?host={self.host}"
@@ -45,7 +53,10 @@ def collect(job: Job) -> None:
     engine = import_module(f"benches.comparison.kafka_to_postgres.on_{job.engine}")
     print(json.dumps({"imports_s": time.process_time()}), flush=True)
     sys.stdout = sys.stderr  # Nobody reads the pipe from now on.
-    engine.run(job)
+    if job.is_live:
+        engine.run_live(job)
+    else:
+        engine.run(job)
 
 
 if __name__ == "__main__":

@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 from uuid import uuid4
 
 import psycopg
-from benches.comparison.kafka_to_postgres.job import CREATE_TABLE, Job
+from benches.comparison.kafka_to_postgres.job import CREATE_SESSIONS, CREATE_TABLE, Job
 from benches.comparison.kafka_to_postgres.workload import Event, Shape
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
@@ -28,24 +28,27 @@ class Servers:
         self._host = host
         self._config = {"bootstrap.servers": broker.address, "log_level": 0}
 
-    def create_topic(self, shape: Shape) -> str:
+    def create_topic(self, partitions: int) -> str:
         """Create a topic, and return its name once all partitions accept messages."""
         topic = uuid4().hex
-        self._broker.create(topic, shape.partitions, message_timestamp_after_max_ms="500")
+        self._broker.create(topic, partitions, message_timestamp_after_max_ms="500")
 
         def has_leaders() -> bool:
             client = AdminClient(self._config)  # A used client may remember that a leader was missing.
-            ends = {TopicPartition(topic, number): OffsetSpec.latest() for number in range(shape.partitions)}
+            ends = {TopicPartition(topic, number): OffsetSpec.latest() for number in range(partitions)}
             return all(answer.result().offset == 0 for answer in client.list_offsets(ends, request_timeout=5).values())
 
         until(has_leaders, self._broker.log)
         return topic
 
+    def producer(self) -> Producer:
+        """Return a producer that keeps the order of its messages."""
+        ordered = {"enable.idempotence": True, "max.in.flight": 1, "queue.buffering.max.messages": 0}
+        return Producer(self._config | ordered)
+
     def send(self, topic: str, shape: Shape, events: list[Event]) -> None:
         """Send events in order. Unlike ``Broker.send``, this sets the message keys, which Quix Streams groups by."""
-        producer = Producer(
-            self._config | {"enable.idempotence": True, "max.in.flight": 1, "queue.buffering.max.messages": 0}
-        )
+        producer = self.producer()
         for event in events:
             partition = shape.partition_of(event)
             producer.produce(topic, json.dumps(event), event["device"], partition=partition, timestamp=event["at"])
@@ -64,7 +67,7 @@ class Servers:
             admin.execute(f"CREATE DATABASE {name}")
             with psycopg.connect(job.url, autocommit=True) as database:
                 if engine != "flocktime":
-                    database.execute(CREATE_TABLE)
+                    database.execute(CREATE_SESSIONS if job.is_live else CREATE_TABLE)
                 yield job, database
             admin.execute(f"DROP DATABASE {name} WITH (FORCE)")  # Otherwise autovacuum would disturb a later trial.
 
@@ -75,7 +78,7 @@ def running(jars: str) -> Iterator[Servers]:
     with (
         own_loopback(),
         TemporaryDirectory() as folder,
-        postgres_primary() as host,
+        postgres_primary("track_commit_timestamp=on") as host,
         started(Path(folder), jars, session_s=60) as broker,
     ):
         yield Servers(broker, host)

@@ -1,4 +1,4 @@
-"""The two measurements: the cost of a backlog, and the time of a restart. Both check every row."""
+"""The cost of a backlog, and the time of a restart. Both measurements check every row."""
 
 from __future__ import annotations
 
@@ -60,22 +60,22 @@ class Backlog:
         self._servers = servers
         self._shape_name = shape_name
         self._messages = messages
-        self._topic = servers.create_topic(shape)
+        self._topic = servers.create_topic(shape.partitions)
         servers.send(self._topic, shape, readings + make_markers(shape, readings[-1]["at"] + CLOSING_MS))
 
     def cost(self, engine: str) -> Cost:
         """Run a new collector until it has stored all rows."""
         with self._servers.new_job(engine, self._shape_name, self._topic) as (job, database):
-            with _collecting(job) as collector:
+            with collecting(job) as collector:
                 imports_s = collector.answer(LIMIT_S)["imports_s"]
                 _await_rows(collector, database, self.expected)
-                collector_s = _cpu_seconds(collector.pid) - imports_s
+                collector_s = cpu_seconds(collector.pid) - imports_s
                 postgres_ns = sum(cpu_ns(pid) for [pid] in database.execute(BACKENDS))
-                peak_mib = _peak_mib(collector.pid)
+                peak = peak_mib(collector.pid)
             _check_rows(engine, database, self.expected)
             until(lambda: not database.execute(BACKENDS).fetchall())  # A backend flushes its statistics when it ends.
             [[rows_written]] = database.execute(ROWS_WRITTEN)
-        return Cost(collector_s * 1e6 / self._messages, postgres_ns / 1e3 / self._messages, peak_mib, rows_written)
+        return Cost(collector_s * 1e6 / self._messages, postgres_ns / 1e3 / self._messages, peak, rows_written)
 
 
 def restart_seconds(servers: Servers, shape_name: str, engine: str) -> float:
@@ -86,15 +86,15 @@ def restart_seconds(servers: Servers, shape_name: str, engine: str) -> float:
     expected = expected_rows(readings)
     killed_at = per_window + per_window // 2
     before, after = readings[:killed_at], readings[killed_at:]
-    topic = servers.create_topic(shape)
+    topic = servers.create_topic(shape.partitions)
     servers.send(topic, shape, before + make_markers(shape, before[-1]["at"]))
     with servers.new_job(engine, shape_name, topic) as (job, database):
-        with _collecting(job) as collector:
+        with collecting(job) as collector:
             _await_rows(collector, database, expected_rows(readings[:per_window]))
             time.sleep(1)  # Engines store rows first, so an immediate kill would always interrupt their checkpoint.
         servers.send(topic, shape, after + make_markers(shape, after[-1]["at"] + CLOSING_MS))
         start = time.monotonic()
-        with _collecting(job) as successor:
+        with collecting(job) as successor:
             _await_rows(successor, database, expected)
             seconds = time.monotonic() - start
         _check_rows(engine, database, expected)
@@ -107,7 +107,7 @@ def _an_hour_ago_ms() -> int:
 
 
 @contextmanager
-def _collecting(job: Job) -> Iterator[ChildProcess]:
+def collecting(job: Job) -> Iterator[ChildProcess]:
     """Start a collector that is named after its engine, and end it with SIGKILL."""
     collector = ChildProcess(job.engine, Job.__module__, job)
     try:
@@ -155,13 +155,14 @@ def _check_rows(engine: str, database: Connection, expected: Rows) -> None:
         )
 
 
-def _cpu_seconds(pid: int) -> float:
+def cpu_seconds(pid: int) -> float:
     """Return the CPU time of a process. Unlike ``cpu_ns``, this includes threads that have ended."""
     fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
     user_ticks, system_ticks = map(int, fields[11:13])
     return (user_ticks + system_ticks) / os.sysconf("SC_CLK_TCK")
 
 
-def _peak_mib(pid: int) -> float:
+def peak_mib(pid: int) -> float:
+    """Return the greatest resident size of a process so far."""
     kib = Path(f"/proc/{pid}/status").read_text().partition("VmHWM:")[2].split()[0]
     return int(kib) / 1024

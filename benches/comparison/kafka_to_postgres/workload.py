@@ -9,6 +9,12 @@ PER_SECOND = 2000
 WINDOW_MS = 10_000
 DELAY_MS = 2000
 
+#: The live shapes differ only in their number of partitions. Their messages are the steps of orders.
+LIVE_PARTITIONS = {"live12": 12, "live48": 48, "live400": 400}
+LIVE_PER_SECOND = 1000
+STEPS = ["created", "paid", "packed", "shipped"]
+GAP_MS = 5000
+
 Event = dict[str, Any]
 #: The count, sum and maximum, by key and window start.
 Rows = dict[tuple[str, int], tuple[int, int, int]]
