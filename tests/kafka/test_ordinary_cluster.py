@@ -19,7 +19,7 @@ from confluent_kafka.schema_registry.avro import AvroSerializer
 from confluent_kafka.serialization import MessageField, SerializationContext
 
 import flocktime.stream as fs
-from flocktime.stream._table.progress import Progress
+from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka import RecordsDeleted, results
 from tests.docs.pages import source
 from tests.kafka.broker import Broker, Event, until
@@ -199,15 +199,15 @@ def test_a_cancelled_task_stops_the_loop(broker: Broker, settings: Settings, mon
 
     async def main() -> None:
         loop = asyncio.get_running_loop()
-        commit = Progress.commit
+        commit = Transactions.commit
 
-        def commit_and_cancel(progress: Progress, checkpoint: Any = None) -> None:
-            has_panes = bool(progress.pending)
-            commit(progress, checkpoint)
+        def commit_and_cancel(transactions: Transactions, checkpoints: Any) -> None:
+            has_panes = any(progress.pending for progress in checkpoints)
+            commit(transactions, checkpoints)
             if has_panes:
                 loop.call_soon_threadsafe(task.cancel)
 
-        monkeypatch.setattr(Progress, "commit", commit_and_cancel)
+        monkeypatch.setattr(Transactions, "commit", commit_and_cancel)
         task = asyncio.create_task(names["count"](":memory:"))
         await asyncio.wait([task])
 

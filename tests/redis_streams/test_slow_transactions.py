@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 
 import flocktime.stream as fs
-from flocktime.stream._table import pending, progress
+from flocktime.stream._table import pending, progress, transactions
 from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream._table.statements import UPSERT_IF_CHANGED
 from flocktime.stream.redis import _checkpoints, _collector, _following, _lease, results
@@ -30,9 +30,9 @@ def follow(client, database, monkeypatch):
     execute = SQLite.execute
     set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)  # A checkpoint would split the transaction.
     monkeypatch.setattr(pending, "ROWS_PER_STATEMENT", 1)
-    monkeypatch.setattr(progress, "RETRY_S", 0)
+    monkeypatch.setattr(transactions, "RETRY_S", 0)
     monkeypatch.setattr("flocktime.stream.redis._steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
-    for module in progress, _lease:
+    for module in progress, transactions, _lease:
         monkeypatch.setattr(module, "monotonic", lambda: clock.now)
     for key in range(KEYS):
         fill(client, 1, start=PAST, key=key)

@@ -11,7 +11,7 @@ import pytest
 from confluent_kafka import KafkaError, KafkaException
 
 import flocktime.stream as fs
-from flocktime.stream._table.progress import Progress
+from flocktime.stream._table.transactions import Transactions
 from tests.stream.kafka_cluster import START_MS, item
 from tests.stream.kafka_collector import STREAM, both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401
 
@@ -45,13 +45,14 @@ def test_a_hung_leader(cluster, collector, monkeypatch):
 
 
 def slow_transactions(cluster, monkeypatch):
-    commit = Progress.commit
+    commit = Transactions.commit
 
-    def commit_in_50_ms(*arguments):
-        cluster.now += 0.05
-        commit(*arguments)
+    def commit_slowly(transactions, checkpoints):
+        if checkpoints:
+            cluster.now += 0.05
+        commit(transactions, checkpoints)
 
-    monkeypatch.setattr(Progress, "commit", commit_in_50_ms)
+    monkeypatch.setattr(Transactions, "commit", commit_slowly)
 
 
 @pytest.mark.parametrize("cluster", [120], indirect=True)

@@ -27,10 +27,10 @@ WINDOWS = [fs.Tumbling(5), fs.Tumbling(2.5), fs.Tumbling(20), fs.Sliding(10, 5),
 
 @dataclass
 class Commit:
-    """One transaction. If ``restarts`` is true, a new collector claims the partition first."""
+    """One transaction. If ``restarts`` is true, a new collector claims the partitions first."""
 
     panes: list
-    partition: int
+    partitions: list[int]
     restarts: bool
     demotes: bool
     revision: int | None
@@ -87,7 +87,7 @@ def _with_odd_content(rng, panes):
 
 
 def _commits_of(rng, panes):
-    [partition] = rng.choices([0, 1], weights=[9, 1])
+    [partitions] = rng.choices([[0], [1], [0, 1]], weights=[6, 1, 3])
     position = 0
     restarts = True
     while position < len(panes):
@@ -100,7 +100,7 @@ def _commits_of(rng, panes):
         if rng.random() < 0.05:  # A new epoch begins within the transaction.
             batch[-1] = batch[-1]._replace(epoch=2, replaces=())
         [revision] = rng.choices([None, STOPGAP], weights=[30, 1])
-        yield Commit(batch, partition, restarts, demotes=rng.random() < 0.08, revision=revision)
+        yield Commit(batch, partitions, restarts, demotes=rng.random() < 0.08, revision=revision)
         restarts = rng.random() < 0.15
         if restarts:  # The new collector repeats panes.
             position = max(0, position - rng.randrange(80))

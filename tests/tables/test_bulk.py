@@ -31,21 +31,21 @@ def test_both_paths_store_the_same_table(database, time_type, rng, campaign, mon
     """The tables are equal after each commit of random panes. One table has the name of a built-in type."""
     has_numbers = time_type == "numeric"
     thresholds = {"looped": math.inf, "money": 1}
-    progresses = {}
+    claims = {}
     for name in thresholds:
         create(database, name, time_type)
-        progresses[name] = claimed(database, name, "s" if has_numbers else None)
+        claims[name] = claimed(database, name, "s" if has_numbers else None)
     earlier = []
     for _ in range(1000 if campaign else 60):
         panes = [random_pane(rng, key, earlier, has_numbers) for key in rng.choices(KEYS, k=rng.randint(1, 14))]
         if rng.random() < 0.7:
             panes.sort(key=lambda pane: pane.end)
         revisions = rng.choices([None, DEMOTED, STOPGAP], weights=[8, 1, 1], k=len(panes))
-        for name, progress in progresses.items():
+        for name, claim in claims.items():
             monkeypatch.setattr(postgresql_bulk, "MANY_ROWS", thresholds[name])
             for each, revision in zip(panes, revisions, strict=True):
-                progress.pending.add(each, revision)
-            progress.commit()
+                claim.add(each, revision)
+            claim.commit()
         earlier += panes
         looped, at_once = (database.sql(f"TABLE {name} ORDER BY {PRIMARY_KEY}") for name in thresholds)
         assert looped and at_once == looped
@@ -53,13 +53,13 @@ def test_both_paths_store_the_same_table(database, time_type, rng, campaign, mon
 
 def test_a_session_finds_its_rounded_row(database):
     """A migration keeps only milliseconds while the collector runs, and each session that has grown still has one row."""
-    progress = claimed(database, "results")
+    claim = claimed(database, "results")
     database.sql("ALTER TABLE results ALTER window_start TYPE timestamptz(3), ALTER window_end TYPE timestamptz(3)")
     start = START + timedelta(microseconds=400)
     for seconds in 1, 2:
         for key in KEYS:
-            progress.pending.add(fs.Pane(key, start, start + timedelta(seconds=seconds), 0, {}, "early", seconds, ()))
-        progress.commit()
+            claim.add(fs.Pane(key, start, start + timedelta(seconds=seconds), 0, {}, "early", seconds, ()))
+        claim.commit()
     assert len(database.rows()) == len(KEYS)
 
 
@@ -71,12 +71,12 @@ def test_a_trigger_does_not_see_later_rows(database, owner):
     database.sql("""CREATE TABLE child PARTITION OF parent DEFAULT PARTITION BY LIST (partition);
         CREATE TABLE grandchild PARTITION OF child DEFAULT""")
     name = "plain" if owner == "plain" else "parent"
-    progress = claimed(database, name)
+    claim = claimed(database, name)
 
     def store(minute):
         for key in range(20):
-            progress.pending.add(pane(key, minute))
-        progress.commit()
+            claim.add(pane(key, minute))
+        claim.commit()
 
     store(0)
     assert len(set(database.sql(f"SELECT cmin FROM {name}"))) == 1, "one statement has stored all rows"

@@ -7,8 +7,7 @@ from unittest.mock import patch
 
 import pytest
 
-import flocktime.stream as fs
-from flocktime.stream._table.progress import Progress
+from tests.tables.claiming import Claimed
 from tests.tables.storage import DISCONNECT_OTHERS, pane
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
@@ -37,11 +36,10 @@ def write(table, panes):
 
 
 def follow(table, panes):
-    progress = Progress(table._store, fs.Stream(), 0, bool)
-    progress.claim()
-    for progress.sample in panes:
-        progress.pending.add(progress.sample)
-    progress.commit()
+    claim = Claimed(table)
+    for claim.progress.sample in panes:
+        claim.add(claim.progress.sample)
+    claim.commit()
 
 
 def follow_row_by_row(table, panes):

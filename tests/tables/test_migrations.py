@@ -16,20 +16,20 @@ from tests.waiting import until
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
 
-def store_many_rows(progress):
+def store_many_rows(claim):
     for key in range(MANY_ROWS):
-        progress.pending.add(pane(key))
-    progress.commit()
+        claim.add(pane(key))
+    claim.commit()
 
 
 @contextmanager
 def blocked_by(database, statement):
     """Begin a migration with this statement, and enter the block once a collector waits for it. Both then commit."""
-    progress = claimed(database, "results")
+    claim = claimed(database, "results")
     with ThreadPoolExecutor(1) as pool:
         with database.connection.transaction():
             database.sql(statement)
-            storing = pool.submit(store_many_rows, progress)
+            storing = pool.submit(store_many_rows, claim)
             until(lambda: storing.done() or database.sql(WAITING_FOR_US))
             assert not storing.done(), storing.exception()
             yield
@@ -67,11 +67,11 @@ def test_a_new_trigger_does_not_see_later_rows(database, migrated):
 
 def test_an_idle_collector_does_not_wait_for_an_index(database):
     """A collector without new rows commits its progress while an index is built."""
-    progress = claimed(database, "results")
+    claim = claimed(database, "results")
     with database.connection.transaction():
         database.sql("CREATE INDEX ON results (window_end)")
-        progress.counts["records"] = 7
-        progress.commit()
+        claim.progress.counts["records"] = 7
+        claim.commit()
         assert database.counts() == [(7, 0, 0)]
 
 

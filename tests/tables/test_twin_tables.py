@@ -9,9 +9,9 @@ from unittest.mock import patch
 
 import pytest
 
-import flocktime.stream as fs
 from flocktime.stream._table.postgresql import PostgreSQL
-from flocktime.stream._table.progress import Progress, StoredCheckpoint
+from flocktime.stream._table.progress import StoredCheckpoint
+from tests.tables.claiming import transactions_on
 from tests.tables.operating import NUMERIC, migrate
 from tests.tables.random_commits import random_commits
 from tests.tables.setups import REFUSED, SETUPS, WITH_SHORTCUT, WITHOUT_SHORTCUT
@@ -50,12 +50,13 @@ class Twin:
         self._unit = unit
         self._caplog = caplog
         self._table = None
-        self._progress = None
+        self._transactions = None
+        self._claims = {}
 
     def close(self):
         if self._table is not None:
             self._table.close()
-        self._progress = None
+        self._claims = {}
 
     def outcome_of(self, commit, offset):
         """Perform the transaction, and return everything that a user could observe."""
@@ -79,20 +80,22 @@ class Twin:
         return outcome
 
     def _store(self, commit, offset):
-        if commit.restarts or self._progress is None:
+        if commit.restarts or not self._claims:
             self.close()
             self._table = self._database.table()
-            self._progress = Progress(self._table._store, fs.Stream(time="at", unit=self._unit), commit.partition, bool)
-            self._progress.claim()
-        progress = self._progress
+            self._transactions = transactions_on(self._table, self._unit)
+            self._claims = self._transactions.claim(commit.partitions)
+        partitions = [claim.progress for claim in self._claims.values()]
         if commit.demotes:
-            progress.demote(commit.panes[0].start)
-        for pane in commit.panes:
-            progress.pending.add(pane, commit.revision)
-        progress.sample = commit.panes[-1]
-        progress.counts["records"] += len(commit.panes)
-        progress.details.clock_ms = 1000 * offset
-        progress.commit(StoredCheckpoint({"offset": offset}))
+            partitions[0].demote(commit.panes[0].start)
+        for place, progress in enumerate(partitions):
+            # A second partition gets the same keys, but lacks some of the first partition's rows.
+            for pane in commit.panes[:: place + 1]:
+                progress.pending.add(pane, commit.revision)
+            progress.counts["records"] += len(commit.panes)
+            progress.details.clock_ms = 1000 * offset
+        partitions[0].sample = commit.panes[-1]
+        self._transactions.commit(dict.fromkeys(partitions, StoredCheckpoint({"offset": offset})))
 
     def _rows(self, source):
         cursor = self._database.connection.execute(f"SELECT CAST(each AS text) FROM {source} AS each")

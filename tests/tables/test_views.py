@@ -14,10 +14,10 @@ def test_the_error_names_the_view(database):
     database.sql("CREATE VIEW report AS SELECT * FROM results")
 
     def store_in_view():
-        progress = claimed(database, "report")
-        progress.pending.add(pane("a"))
-        progress.counts["records"] = 1
-        progress.commit()
+        claim = claimed(database, "report")
+        claim.add(pane("a"))
+        claim.progress.counts["records"] = 1
+        claim.commit()
 
     expected = sqlite3.OperationalError if database.kind == "sqlite" else ValueError
     with pytest.raises(expected, match=r"report .*is a view"):

@@ -2,25 +2,22 @@
 
 from __future__ import annotations
 
+import json
 import re
 import signal
-import sqlite3
-from contextlib import closing
 from datetime import datetime
 from itertools import chain
-from pathlib import Path
 from typing import NamedTuple
 
 from tests.kafka.sweep.collector import TABLE
 from tests.kafka.sweep.scenarios import MAX_DELAY_S, PARTITIONS, PARTS, Scenario, records
+from tests.kafka.sweep.storage import Storage
 
 #: No trial loses a message, so this advice would make an operator destroy good results.
 _HARMFUL_ADVICE = re.compile(r"RecordsDeleted: |reset-offsets|new table|new group\.id|discard the")
-#: What SQLite reports while a collector creates the database, or locks it.
-_NOT_READY = re.compile("unable to open|no such table|database is locked")
 
-_SELECT_ROWS = f"SELECT key + 0, window_start, window_end, json_extract(value, '$.n'), kind FROM {TABLE}"
-_SELECT_PROGRESS = "SELECT partition, complete_until, idle_until FROM flocktime_progress"
+_SELECT_ROWS = f"SELECT key, window_start, window_end, CAST(value AS text), kind FROM {TABLE}"
+_SELECT_PROGRESS = "SELECT partition, CAST(complete_until AS text), CAST(idle_until AS text) FROM flocktime_progress"
 
 
 class Wrong(Exception):
@@ -58,19 +55,16 @@ class Snapshot(NamedTuple):
         return all(self.idle_at.get(partition, 0) > moment for partition in PARTITIONS)
 
 
-def read_snapshot(path: Path) -> Snapshot | None:
+def read_snapshot(storage: Storage) -> Snapshot | None:
     """Return ``None`` if the tables cannot be read yet."""
-    try:
-        with closing(sqlite3.connect(f"{path.as_uri()}?mode=rw", uri=True)) as database:
-            database.execute("BEGIN")
-            rows = database.execute(_SELECT_ROWS).fetchall()
-            progress = database.execute(_SELECT_PROGRESS).fetchall()
-    except sqlite3.OperationalError as error:
-        if _NOT_READY.search(str(error)):
-            return None
-        raise
+    found = storage.read(_SELECT_ROWS, _SELECT_PROGRESS)
+    if found is None:
+        return None
+    rows, progress = found
     return Snapshot(
-        rows={Row(*columns): kind for *columns, kind in rows},
+        rows={
+            Row(int(key), int(start), int(end), json.loads(value)["n"]): kind for key, start, end, value, kind in rows
+        },
         complete_until={partition: _seconds(complete) for partition, complete, _ in progress if complete},
         idle_at={partition: _seconds(idle) + MAX_DELAY_S for partition, _, idle in progress if idle},
     )

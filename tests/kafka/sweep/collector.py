@@ -1,4 +1,4 @@
-"""The program under test: a process that follows a topic into a SQLite table."""
+"""The program under test: a process that follows a topic into a table."""
 
 from __future__ import annotations
 
@@ -13,30 +13,29 @@ from flocktime.stream._table import progress
 from flocktime.stream.kafka import results
 from tests.kafka.sweep.scenarios import Scenario
 
-#: The files of a trial's folder, which all its collectors share.
-DATABASE = "results.sqlite"
+#: The file in a trial's folder to which all its collectors write.
 LOG = "collector.log"
 TABLE = "counts"
 
 
-def _collect(scenario: Scenario, config: dict[str, Any], topic: str, folder: Path) -> None:
+def _collect(scenario: Scenario, config: dict[str, Any], topic: str, folder: Path, database: str) -> None:
     with (folder / LOG).open("a") as log:
         os.dup2(log.fileno(), 2)  # librdkafka also writes to this descriptor.
     logging.basicConfig(level=logging.INFO, format="%(created).3f %(process)d %(levelname)s %(message)s")
     progress.HEARTBEAT_S = 1
-    fs.Table(folder / DATABASE, TABLE).follow(results(scenario.query(), config, topic))
+    fs.Table(database, TABLE).follow(results(scenario.query(), config, topic))
 
 
 class Collector:
     """Starts the process at once."""
 
-    def __init__(self, scenario: Scenario, config: dict[str, Any], topic: str, folder: Path) -> None:
-        self._arguments = (scenario, config, topic, folder)
+    def __init__(self, scenario: Scenario, config: dict[str, Any], topic: str, folder: Path, database: str) -> None:
+        self._arguments = (scenario, config, topic, folder, database)
         self.start()
 
     def start(self) -> None:
         # A new interpreter would need more CPU time than the rest of the trial.
         context = multiprocessing.get_context("forkserver")
-        context.set_forkserver_preload(["flocktime.stream.kafka", "sqlite3"])
+        context.set_forkserver_preload(["flocktime.stream.kafka", "psycopg", "sqlite3"])
         self.process = context.Process(target=_collect, args=self._arguments, daemon=True)
         self.process.start()

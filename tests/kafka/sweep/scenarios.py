@@ -44,6 +44,7 @@ class Scenario:
         fails_resume: Whether the second run goes through the relay, instead of the first run.
         is_trimmed: Whether old messages are deleted before each run, as retention does.
         has_second_member: Whether the first collector keeps running, so that the second run takes a partition from it.
+        in_postgresql: Whether the table is in PostgreSQL instead of SQLite.
         config: The settings of the client.
     """
 
@@ -52,6 +53,7 @@ class Scenario:
     fails_resume: bool = True
     is_trimmed: bool = False
     has_second_member: bool = False
+    in_postgresql: bool = False
     config: dict[str, Any] = field(default_factory=_CLASSIC.copy)
 
     def query(self) -> fs.Query:
@@ -81,6 +83,8 @@ SCENARIOS = [
     Scenario("sessions-first", has_sessions=True, fails_resume=False),
     Scenario("sessions-first-trimmed", has_sessions=True, fails_resume=False, is_trimmed=True),
     Scenario("second-member", has_second_member=True),
+    # Both partitions share transactions, which lock them one by one, unlike in SQLite.
+    Scenario("postgresql-sessions", has_sessions=True, has_second_member=True, in_postgresql=True),
     # With this protocol, the broker sets the session timeout and the heartbeat interval.
     Scenario("consumer-protocol", config=_LIMITS | {"group.protocol": "consumer"}),
 ]

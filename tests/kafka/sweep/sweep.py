@@ -53,12 +53,14 @@ class Sweep:
 
     Attributes:
         always: Faults that each trial gets in addition to its own fault.
+        postgres: The folder with the socket of a server, if the scenario needs one.
     """
 
     broker: Broker
     scenario: Scenario
     folder: Path
     always: list[Fault] = field(default_factory=list)
+    postgres: str | None = None
 
     def count_requests(self) -> Counter[str]:
         """Run a trial without a fault of its own, and return the number of its requests by kind."""
@@ -93,7 +95,7 @@ class Sweep:
     def _perform(self, fault: Fault | None, patience_s: float) -> Outcome:
         faults = self.always if fault is None else [*self.always, fault]
         folder = Path(tempfile.mkdtemp(prefix=f"{fault}-", dir=self.folder))
-        trial = Trial(self.broker, self.scenario, faults, folder, patience_s)
+        trial = Trial(self.broker, self.scenario, faults, folder, patience_s, self.postgres)
         try:
             trial.perform()
         except Wrong as error:

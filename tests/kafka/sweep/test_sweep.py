@@ -4,10 +4,12 @@ from __future__ import annotations
 
 import faulthandler
 from collections import Counter
+from contextlib import nullcontext
 from fnmatch import fnmatchcase
 
 import pytest
 
+from tests.databases import postgres_primary
 from tests.kafka.broker import started
 from tests.kafka.conftest import kafka_jars
 from tests.kafka.sweep.faults import MOVE, Fault, failures, requests_to_fail
@@ -37,6 +39,13 @@ def scenario(request, campaign):
         pytest.skip("--trial selects another scenario")
     faulthandler.cancel_dump_traceback_later()  # Each wait of a trial has its own limit.
     return request.param
+
+
+@pytest.fixture
+def postgres(scenario):
+    """A server if the scenario needs one. Each trial has up to three connections."""
+    with postgres_primary("max_connections=300") if scenario.in_postgresql else nullcontext() as host:
+        yield host
 
 
 @pytest.fixture
@@ -76,9 +85,9 @@ def check_coverage(outcomes):
 
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.name, indirect=True)
-def test_each_request_fails(scenario, broker, tmp_path, check_trials):
+def test_each_request_fails(scenario, broker, postgres, tmp_path, check_trials):
     """The final rows equal a batch, the progress is never ahead of the rows, and the log never advises a reset."""
-    sweep = Sweep(broker, scenario, tmp_path)
+    sweep = Sweep(broker, scenario, tmp_path, postgres=postgres)
     seen = sweep.count_requests()
     assert {"Metadata", "ListOffsets", "OffsetFetch", "Fetch"} <= seen.keys(), "the collector has bypassed the relay"
     check_trials(sweep, failures(seen))

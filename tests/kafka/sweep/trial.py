@@ -12,11 +12,12 @@ from confluent_kafka import KafkaException
 
 from tests.kafka.broker import Broker, Event, until
 from tests.kafka.sweep import checks
-from tests.kafka.sweep.collector import DATABASE, LOG, Collector
+from tests.kafka.sweep.collector import LOG, Collector
 from tests.kafka.sweep.faults import Fault
 from tests.kafka.sweep.protocol import TOPIC_PREFIX
 from tests.kafka.sweep.relay import Relay
 from tests.kafka.sweep.scenarios import FIRST_OFFSETS, PARTITIONS, PARTS, Scenario, records
+from tests.kafka.sweep.storage import InPostgreSQL, InSQLite
 
 #: The pause between two checks of the table.
 _PAUSE_S = 0.5
@@ -33,13 +34,20 @@ class Trial:
         faults: What the relay applies.
         folder: An empty folder for the database and the log.
         patience_s: The limit of each wait.
+        postgres: The folder with the socket of a server, if the scenario needs one.
 
     Attributes:
         restarts: How often a collector has ended with an exception. It is then started again, as a service manager would do.
     """
 
     def __init__(
-        self, broker: Broker, scenario: Scenario, faults: list[Fault], folder: Path, patience_s: float
+        self,
+        broker: Broker,
+        scenario: Scenario,
+        faults: list[Fault],
+        folder: Path,
+        patience_s: float,
+        postgres: str | None,
     ) -> None:
         self._broker = broker
         self._scenario = scenario
@@ -47,6 +55,8 @@ class Trial:
         self._patience_s = patience_s
         self._group = uuid4().hex
         self._topic = TOPIC_PREFIX + self._group
+        self._storage = InSQLite(folder) if postgres is None else InPostgreSQL(postgres)
+        self._faults = faults
         self._batch = checks.batch_rows(scenario)
         self._sent = list[checks.Sent]()
         self._collectors = list[Collector]()
@@ -67,10 +77,13 @@ class Trial:
                 self._run(self.relay.address, PARTS[:2], FIRST_OFFSETS[0])
                 self._run(self._broker.address, PARTS[2:], FIRST_OFFSETS[1])
             checks.check_final_rows(until(self._checked_snapshot), self._batch)
+            if self._scenario.in_postgresql and not self._faults:
+                assert self._storage.has_shared_a_transaction()
         finally:
             for collector in self._collectors:
                 collector.process.kill()
             self.relay.close()
+            self._storage.close()
             with suppress(KafkaException):  # This only saves the broker's memory, and must not hide a wrong result.
                 self._broker.delete(self._topic)
 
@@ -118,7 +131,7 @@ class Trial:
 
     def _start(self, address: str) -> Collector:
         config = self._scenario.config | {"bootstrap.servers": address, "group.id": self._group}
-        collector = Collector(self._scenario, config, self._topic, self._folder)
+        collector = Collector(self._scenario, config, self._topic, self._folder, self._storage.url)
         self._collectors.append(collector)
         return collector
 
@@ -152,7 +165,7 @@ class Trial:
 
     def _checked_snapshot(self) -> checks.Snapshot | None:
         checks.check_log((self._folder / LOG).read_text())
-        snapshot = checks.read_snapshot(self._folder / DATABASE)
+        snapshot = checks.read_snapshot(self._storage)
         if snapshot is not None:
             checks.check_complete_until(snapshot, self._batch)
             checks.check_idle_until(snapshot, self._sent)

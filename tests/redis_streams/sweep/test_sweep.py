@@ -8,7 +8,7 @@ from itertools import count, product
 
 import pytest
 
-from flocktime.stream._table import postgresql_bulk, progress
+from flocktime.stream._table import postgresql_bulk, transactions
 from tests.redis_streams.collecting import set_constants
 from tests.redis_streams.sweep.backups import DatabaseBackup, RedisBackup
 from tests.redis_streams.sweep.checks import check_log
@@ -63,7 +63,7 @@ def run_trial(start_server, database, monkeypatch, caplog, scenario, program, fa
     """Runs the scenario while the request with this number fails, and returns whether there was such a request."""
     server = start_server("--stream-node-max-entries", "1")  # Otherwise, a trim would keep all of these few entries.
     set_constants(monkeypatch.setattr, LEASE_S=0.02, SAVE_EVERY_S=3600, CHECK_S=3600, POLL_S=0, RETRY_S=0.01)
-    monkeypatch.setattr(progress, "RETRY_S", 0.01)
+    monkeypatch.setattr(transactions, "RETRY_S", 0.01)
     with Trial(server, database, program, fault) as faultless:
         scenario.prepare(faultless)
     backups = [RedisBackup(server.client), DatabaseBackup(database)]

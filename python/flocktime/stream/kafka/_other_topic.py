@@ -9,6 +9,7 @@ from __future__ import annotations
 
 from flocktime._common.log import logger
 from flocktime.stream._table.progress import Progress
+from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka._commits import CommittedOffset
 from flocktime.stream.kafka._timing import Timing
 from flocktime.stream.kafka._topic import Topic
@@ -17,13 +18,16 @@ from flocktime.stream.kafka._topic import Topic
 class OtherTopic:
     """Compares one partition of the new topic with that partition's rows. ``old`` is the stored offset of the old topic."""
 
-    def __init__(self, topic: Topic, number: int, old: CommittedOffset, progress: Progress, timing: Timing) -> None:
+    def __init__(
+        self, topic: Topic, old: CommittedOffset, progress: Progress, transactions: Transactions, timing: Timing
+    ) -> None:
         assert old.metadata is not None
         self._topic = topic
-        self._number = number
+        self._number = progress.partition
         self._old_offset = old.offset
         self._old_clock_ms = old.metadata.clock
         self._progress = progress
+        self._transactions = transactions
         self._timing = timing
 
     def splits_an_open_row(self) -> bool:
@@ -32,7 +36,8 @@ class OtherTopic:
         # If the new messages have greater offsets than the old topic, no row hides their results.
         if first_new is None or first_new.offset >= self._old_offset:
             return False
-        return self._progress.has_row(starts_before=self._whole_from(), ends_after=self._timing.moment(first_new.ms))
+        after = self._timing.moment(first_new.ms)
+        return self._transactions.has_row(self._number, starts_before=self._whole_from(), ends_after=after)
 
     def take_over(self) -> None:
         """Log a warning, and make the next transaction demote the rows that can still change and can be computed again."""
