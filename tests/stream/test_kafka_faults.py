@@ -350,3 +350,17 @@ def test_values_are_decoded_as_by_json_loads(cluster, collector):
     asides = []
     collector.run(aside=asides.append)
     assert (collector.counts(), [aside.record for aside in asides]) == ([len(good)], bad)
+
+
+def test_messages_after_the_end_of_the_log_keep_a_partition_awake(cluster):
+    """One poll contains an EOF event, and then further messages. The client has not reached the new end, so nothing is idle."""
+    cluster.send(1)
+    polls = iter([[item(0, 0, code=KafkaError._PARTITION_EOF), cluster.logs[0][0]]])
+    consume = cluster.consume
+
+    def consume_once(*arguments):
+        consume(*arguments)
+        return next(polls, [])
+
+    cluster.consume = consume_once
+    assert not list(cluster.results(STREAM.window(fs.Tumbling(60)).agg(n=fs.count())))

@@ -93,6 +93,24 @@ def test_many_partitions_need_few_transactions(new_cluster, database):
     assert commits[64] <= 3 * commits[1]
 
 
+@in_postgresql_only
+def test_early_panes_share_a_transaction_beside_busy_partitions(new_cluster, database):
+    """Every second partition is idle, and its window becomes due while the other partitions receive messages."""
+    cluster = new_cluster(20)
+    for partition in range(0, 20, 2):
+        cluster.send(1, partition, key=partition)
+
+    def send():
+        for partition in range(1, 20, 2):
+            cluster.send(1, partition, key=partition)
+
+    cluster.at_poll = send
+    follow(cluster, database, seconds=12)
+    assert database.sql("SELECT kind, count(*), count(DISTINCT xmin::text) FROM results GROUP BY 1") == [
+        ("early", 10, 1)
+    ]
+
+
 @pytest.mark.parametrize("taken", [0, 17, 39])
 def test_every_partition_is_fenced(new_cluster, database, taken):
     """If another collector has claimed one of the partitions, this collector stores nothing in it before it claims it again."""

@@ -6,6 +6,7 @@ Each method here checks the result of its own call, so callers see only valid va
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Callable, Iterable
 from itertools import groupby
 from operator import methodcaller
@@ -127,7 +128,11 @@ class Member:
         items = self._consumer.consume(most, timeout_s)
         if self._failure is not None:
             raise self._failure
-        batches = [self._checked(number, list(group)) for number, group in groupby(items, methodcaller("partition"))]
+        # On a live topic, the partitions alternate after almost every message, and each batch costs several calls of the client.
+        by_partition = defaultdict[int, list[Any]](list)
+        for number, group in groupby(items, methodcaller("partition")):
+            by_partition[number] += group
+        batches = [self._checked(number, group) for number, group in by_partition.items()]
         return [batch for batch in batches if batch.messages or batch.end is not None]
 
     def known_end(self, number: int) -> int:
@@ -182,6 +187,7 @@ class Member:
             error = item.error()
             if not error:
                 messages.append(item)
+                end = None  # The log has grown since an earlier EOF event.
             elif error.code() == KafkaError._PARTITION_EOF:
                 end = item.offset()
             else:
