@@ -14,6 +14,7 @@ import flocktime.stream as fs
 from flocktime.stream._table import transactions
 from flocktime.stream.kafka import _reader
 from tests.stream.kafka_cluster import START_MS, Cluster
+from tests.tables.claiming import transactions_on
 from tests.tables.watching import WAITING_FOR_US
 from tests.waiting import until
 
@@ -111,6 +112,25 @@ def test_early_panes_share_a_transaction_beside_busy_partitions(new_cluster, dat
     ]
 
 
+def test_early_panes_do_not_starve_a_live_partition(new_cluster, database):
+    """The database is too slow for the early panes of the idle partitions, but partition 0 keeps getting its turns."""
+    cluster = new_cluster(8)
+    commit = transactions.Transactions.commit
+
+    def commit_slowly(self, checkpoints):
+        cluster.now += 0.2 * len(checkpoints)
+        commit(self, checkpoints)
+
+    for partition in range(8):
+        cluster.send(0, partition, key=partition)
+    cluster.at_poll = lambda: cluster.send(cluster.now, 0, key=0)
+    query = STREAM.window(fs.Sliding(100, every=1), by="key").agg(n=fs.count())
+    with patch.object(transactions.Transactions, "commit", commit_slowly):
+        follow(cluster, database, query, seconds=40)
+    [(closed,)] = database.sql("SELECT count(*) FROM results WHERE kind = 'on-time'")
+    assert closed >= 10
+
+
 @pytest.mark.parametrize("taken", [0, 17, 39])
 def test_every_partition_is_fenced(new_cluster, database, taken):
     """If another collector has claimed one of the partitions, this collector stores nothing in it before it claims it again."""
@@ -169,14 +189,15 @@ def test_a_rejected_row_spares_the_partitions_before_it(new_cluster, database):
 
 
 @in_postgresql_only
-def test_a_trigger_cannot_deadlock_with_another_session(new_cluster, database):
+@pytest.mark.parametrize("owner", ["results", "flocktime_checkpoints"])
+def test_a_trigger_cannot_deadlock_with_another_session(new_cluster, database, owner):
     """A trigger updates one summary row per partition. A collector that waits for such a row holds no other."""
     cluster = new_cluster(2)
     follow(cluster, database)
-    database.sql("""CREATE TABLE regions (region integer PRIMARY KEY, n bigint); INSERT INTO regions VALUES (0, 0), (1, 0);
+    database.sql(f"""CREATE TABLE regions (region integer PRIMARY KEY, n bigint); INSERT INTO regions VALUES (0, 0), (1, 0);
         CREATE FUNCTION add_up() RETURNS trigger LANGUAGE plpgsql
-            AS $$ BEGIN UPDATE regions SET n = n + 1 WHERE region = NEW.key::integer; RETURN NEW; END $$;
-        CREATE TRIGGER add_up AFTER INSERT ON results FOR EACH ROW EXECUTE FUNCTION add_up()""")
+            AS $$ BEGIN UPDATE regions SET n = 1 WHERE region = NEW.partition; RETURN NEW; END $$;
+        CREATE TRIGGER add_up AFTER INSERT OR UPDATE ON {owner} FOR EACH ROW EXECUTE FUNCTION add_up()""")
     close_a_window(cluster)
 
     rebalance = cluster._rebalance
@@ -194,6 +215,20 @@ def test_a_trigger_cannot_deadlock_with_another_session(new_cluster, database):
             database.sql("SELECT FROM regions WHERE region = 0 FOR UPDATE NOWAIT")
         following.result()
     assert database.sql("SELECT n FROM regions") == [(1,), (1,)]
+
+
+@in_postgresql_only
+def test_progress_rows_are_locked_in_ascending_order(database):
+    """A collector that waits for a user's lock on the progress of partition 0 does not hold the row of partition 1."""
+    collector = transactions_on(database.table())
+    claims = collector.claim([0, 1])
+    with ThreadPoolExecutor(1) as pool:
+        with database.connection.transaction():
+            database.sql("SELECT FROM flocktime_progress WHERE partition = 0 FOR SHARE")
+            committing = pool.submit(collector.commit, {claims[1].progress: None, claims[0].progress: None})
+            until(lambda: committing.done() or database.sql(WAITING_FOR_US))
+            assert database.sql("SELECT 1 FROM flocktime_progress WHERE partition = 1 FOR SHARE NOWAIT")
+        committing.result()
 
 
 def test_rows_are_stored_before_the_next_poll(new_cluster, database):
