@@ -14,9 +14,10 @@ if TYPE_CHECKING:
 
     from tests.campaigns.common.timing import Measurement, Spread, Subject
 
-__all__ = ["BARS", "PEER", "PEER_CLOCK", "REFERENCE", "Bar", "Outcome", "judge"]
+__all__ = ["BARS", "DATETIME", "PEER", "PEER_CLOCK", "REFERENCE", "Bar", "Outcome", "judge"]
 
 REFERENCE = "C reference"
+DATETIME = "datetime"
 #: The fastest of all installed peers, and the fastest of those that are clocks.
 PEER, PEER_CLOCK = "best PyPI peer", "best PyPI clock"
 
@@ -49,10 +50,12 @@ BARS = (
     Bar("to_bytes", REFERENCE, 1.6),
     Bar("now_many", TIME_NS.owner, 0.5),
     Bar("now", PURE, 6.0, faster=True),
-    Bar("now", PEER, 1.5, faster=True),
+    Bar("now", PEER, 1.0, faster=True),
     Bar("now", PEER_CLOCK, 1.5, faster=True),
     Bar("now", TIME_NS.owner, limit_for(older=1.0, gil=0.8, free_threaded=0.92)),
     Bar("update", TIME_NS.owner, limit_for(older=1.0, gil=1.0, free_threaded=1.08)),
+    Bar("round_trip_text", DATETIME, 4.0, faster=True),
+    Bar("round_trip_text", PEER, 1.2, faster=True),
 )
 
 

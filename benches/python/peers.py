@@ -15,7 +15,7 @@ from tests.campaigns.common.timing import Subject, loop_of
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
 
-__all__ = ["CLOCK", "GENERATOR", "PEERS", "Found", "Peer", "as_data", "find", "remark"]
+__all__ = ["CLOCK", "GENERATOR", "PEERS", "Found", "Peer", "as_data", "find", "remark", "uuid_round_trips"]
 
 CLOCK, GENERATOR = "clock", "generator"
 _NODE = "node-1"
@@ -101,12 +101,17 @@ def _hlcpy(owner: str, hlcpy: Any) -> list[Subject]:
     clock, remote = hlcpy.HLC.from_now(), hlcpy.HLC.from_now()
     a, b = hlcpy.HLC.from_now(), hlcpy.HLC.from_now()
     in_place = "changes the clock and returns nothing; reading the value is a second call"
+    names = {"sender": hlcpy.HLC.from_now(), "receiver": hlcpy.HLC.from_now(), "HLC": hlcpy.HLC}
+    as_text = "sender.sync(); text = str(sender); receiver.merge(HLC.from_str(text))"
+    as_bytes = "sender.sync(); data = sender.to_bytes(); receiver.merge(HLC.from_bytes(data))"
     return [
+        Subject("round_trip_text", owner, loop_of(as_text, **names)),
+        Subject("round_trip_bytes", owner, loop_of(as_bytes, **names)),
         Subject("now", owner, loop_of("clock.sync()", clock=clock), note=in_place),
         Subject("update", owner, loop_of("clock.merge(remote)", clock=clock, remote=remote), note=in_place),
-        Subject("less", owner, loop_of("a < b", a=a, b=b)),
-        Subject("equal", owner, loop_of("a == b", a=a, b=b)),
-        Subject("to_bytes", owner, loop_of("a.to_bytes()", a=a), note="8 bytes, milliseconds, little-endian"),
+        Subject("less", owner, loop_of("result = a < b", a=a, b=b)),
+        Subject("equal", owner, loop_of("result = a == b", a=a, b=b)),
+        Subject("to_bytes", owner, loop_of("result = a.to_bytes()", a=a), note="8 bytes, milliseconds, little-endian"),
     ]
 
 
@@ -119,18 +124,25 @@ def _accordsync(owner: str, accordsync: Any) -> list[Subject]:
     receive = "state = state.receive(remote, time.time_ns() // 1_000_000, 500)"
     compare = "compare_hlc(a, b)"
     state_note = "the caller reads the OS clock and keeps the state; no lock"
+    as_text = (
+        "remote = remote.tick(time.time_ns() // 1_000_000); text = remote.encode(); "
+        "state = state.receive(Hlc.decode(text), time.time_ns() // 1_000_000, 500)"
+    )
     return [
+        Subject("round_trip_text", owner, loop_of(as_text, state=state, remote=remote, Hlc=accordsync.Hlc, time=time)),
         Subject("now", owner, loop_of(tick, state=state, time=time), note=state_note),
         Subject("update", owner, loop_of(receive, state=state, remote=remote, time=time), note=state_note),
-        Subject("less", owner, loop_of(compare, compare_hlc=accordsync.compare_hlc, a=a, b=b), note=compare),
-        Subject("equal", owner, loop_of("a == b", a=a, b=b)),
-        Subject("hash", owner, loop_of("hash(a)", a=a)),
-        Subject("to_bytes", owner, loop_of("a.encode()", a=a), note="text"),
+        Subject(
+            "less", owner, loop_of(f"result = {compare}", compare_hlc=accordsync.compare_hlc, a=a, b=b), note=compare
+        ),
+        Subject("equal", owner, loop_of("result = a == b", a=a, b=b)),
+        Subject("hash", owner, loop_of("result = hash(a)", a=a)),
+        Subject("to_bytes", owner, loop_of("result = a.encode()", a=a), note="text"),
     ]
 
 
 def _uuid7_only(owner: str, module: Any) -> list[Subject]:
-    loop = loop_of("module.uuid7()", module=module)
+    loop = loop_of("result = module.uuid7()", module=module)
     return [Subject("now", owner, loop, note="a UUIDv7: milliseconds, counter, random bits")]
 
 
@@ -138,18 +150,38 @@ def _uuid7(owner: str, module: Any) -> list[Subject]:
     a, b = module.uuid7(), module.uuid7()
     return [
         *_uuid7_only(owner, module),
-        Subject("less", owner, loop_of("a < b", a=a, b=b)),
-        Subject("equal", owner, loop_of("a == b", a=a, b=b)),
-        Subject("hash", owner, loop_of("hash(a)", a=a)),
-        Subject("to_bytes", owner, loop_of("a.bytes", a=a), note="the attribute .bytes"),
+        Subject("less", owner, loop_of("result = a < b", a=a, b=b)),
+        Subject("equal", owner, loop_of("result = a == b", a=a, b=b)),
+        Subject("hash", owner, loop_of("result = hash(a)", a=a)),
+        Subject("to_bytes", owner, loop_of("result = a.bytes", a=a), note="the attribute .bytes"),
     ]
+
+
+def uuid_round_trips(owner: str, module: Any, generator: str = "uuid7") -> list[Subject]:
+    """Generate, encode and decode an id with the interface of the module ``uuid``. There is nothing to merge."""
+    as_text = f"text = str(module.{generator}()); result = module.UUID(text)"
+    as_bytes = f"data = module.{generator}().bytes; result = module.UUID(bytes=data)"
+    return [
+        Subject("round_trip_text", owner, loop_of(as_text, module=module)),
+        Subject("round_trip_bytes", owner, loop_of(as_bytes, module=module)),
+    ]
+
+
+def _uuid_utils(owner: str, module: Any) -> list[Subject]:
+    return _uuid7(owner, module) + uuid_round_trips(owner, module)
+
+
+def _fastuuidv7(owner: str, module: Any) -> list[Subject]:
+    """Its ``UUID`` cannot decode bytes."""
+    as_text = "text = module.uuid7_str(); result = module.UUID(text)"
+    return [*_uuid7_only(owner, module), Subject("round_trip_text", owner, loop_of(as_text, module=module))]
 
 
 PEERS = (
     Peer("hlcpy", "hlcpy", CLOCK, _hlcpy),
     Peer("accordsync-core", "accordsync_core", CLOCK, _accordsync),
-    Peer("uuid-utils", "uuid_utils", GENERATOR, _uuid7),
+    Peer("uuid-utils", "uuid_utils", GENERATOR, _uuid_utils),
     Peer("uuid7-rs", "uuid7_rs", GENERATOR, _uuid7),
     Peer("c-uuid-v7", "c_uuid_v7", GENERATOR, _uuid7_only),
-    Peer("fastuuidv7", "fastuuidv7", GENERATOR, _uuid7_only),
+    Peer("fastuuidv7", "fastuuidv7", GENERATOR, _fastuuidv7),
 )

@@ -42,6 +42,20 @@ def test_merge(benchmark: BenchmarkFixture, clock: Any) -> None:
     assert benchmark(lambda: clock.update(sender.now())) > sender.last
 
 
+@pytest.mark.benchmark(group="round trip as text")
+def test_round_trip_as_text(benchmark: BenchmarkFixture, backend: Any) -> None:
+    """Issue, encode, decode and merge, as for a header."""
+    sender, receiver = backend.Clock(), backend.Clock()
+    assert benchmark(lambda: receiver.update(backend.Timestamp.from_str(str(sender.now())))) > sender.last
+
+
+@pytest.mark.benchmark(group="round trip as bytes")
+def test_round_trip_as_bytes(benchmark: BenchmarkFixture, backend: Any) -> None:
+    """The same with 16 bytes."""
+    sender, receiver = backend.Clock(), backend.Clock()
+    assert benchmark(lambda: receiver.update(backend.Timestamp.from_bytes(sender.now().to_bytes()))) > sender.last
+
+
 @pytest.mark.benchmark(group="update, refused")
 def test_update_refused(benchmark: BenchmarkFixture, clock: Any, timestamp: Any) -> None:
     """A timestamp of the year 2051. Refusing many of them must be cheap."""

@@ -12,6 +12,7 @@ from flocktime.cli.bench.command import (
     as_data,
     describe_machine,
     of_clock,
+    of_round_trips,
     of_timestamps,
     spread,
 )
@@ -49,6 +50,7 @@ __all__ = [
     "loop_of",
     "measure",
     "of_clock",
+    "of_round_trips",
     "of_timestamps",
     "print_figures",
     "spread",
@@ -61,8 +63,8 @@ def print_figures(measured: Measurement, timed: Sequence[Subject], machine: Mapp
     print(", ".join(f"{name} {value}" for name, value in machine.items()))
     print(f"{measured.blocks} interleaved blocks, {loops}, seed {measured.seed}")
     print(f"empty loop: {measured.ns(EMPTY).median:.1f} ns, contained in every figure below\n")
-    print(f"{'call':10} {'whose':24} {'ns':>9} {'quartiles':>17} {'x time_ns':>10}")
+    print(f"{'call':16} {'whose':24} {'ns':>9} {'quartiles':>17} {'x time_ns':>10}")
     for subject in sorted(timed, key=lambda one: list(OPERATIONS).index(one.operation)):
         ns, ratio = measured.ns(subject), measured.ratio(subject, TIME_NS)
         quartiles = f"{ns.lower:.1f}-{ns.upper:.1f}"
-        print(f"{subject.operation:10} {subject.owner:24} {ns.median:9.1f} {quartiles:>17} {ratio.median:10.2f}")
+        print(f"{subject.operation:16} {subject.owner:24} {ns.median:9.1f} {quartiles:>17} {ratio.median:10.2f}")
