@@ -7,6 +7,7 @@ from contextlib import aclosing, closing
 from itertools import islice
 from pathlib import PurePath
 
+import anyio
 import pytest
 import redis.asyncio
 
@@ -207,3 +208,25 @@ def test_a_result_of_an_unlisted_class_fails_at_the_first_pane(client, monkeypat
     query = COUNT.windowed.agg(path=fs.apply(lambda parts: PurePath(*parts), "part"))
     with pytest.raises(fs.InvalidState, match="classes="):
         next(results(query, client, "events", **OPTIONS))
+
+
+@pytest.mark.parametrize("is_in_the_body", [True, False], ids=["while handling a pane", "while waiting"])
+def test_a_cancelled_scope_of_anyio_hands_over(server, client, collect, monkeypatch, is_in_the_body):
+    """The lease is released although the scope cancels every ``await``. The successor repeats no acknowledged pane."""
+    set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)
+    fill(client, 3, start=PAST, step=1000)
+
+    async def main():
+        async with redis.asyncio.Redis.from_url(server.url, socket_timeout=30) as asynchronous:
+            with anyio.CancelScope() as scope:
+                async with aclosing(results_async(COUNT, asynchronous, "events", **OPTIONS)) as panes:
+                    for _ in range(3):
+                        await anext(panes)
+                    scope.cancel()
+                    await (anyio.sleep(0) if is_in_the_body else anext(panes))
+            assert scope.cancelled_caught
+
+    asyncio.run(main())
+    assert not client.hget(CHECKPOINT, "owner")
+    if is_in_the_body:
+        assert len(collect().reach(1).stop().panes) == 1

@@ -15,6 +15,7 @@ from typing import Final
 
 from flocktime._backend import FlockMember
 from flocktime._common.arguments import seconds
+from flocktime._common.cancel_scopes import shield_if_cancelled
 from flocktime._common.errors import FlockError, NotReady
 from flocktime._common.steady import greenlet_sleep
 from flocktime.events.waiting import Deadline
@@ -42,7 +43,7 @@ _MIN_PEERS: Final = 4
 
 
 async def run_in_own_thread(call: Callable[[], None]) -> None:
-    """Run a blocking call while the event loop goes on.
+    """Run a blocking clean-up while the event loop goes on. The call runs even if this task is cancelled.
 
     The loop's own thread pool may be full of calls that wait for something else.
     """
@@ -50,7 +51,9 @@ async def run_in_own_thread(call: Callable[[], None]) -> None:
 
     pool = ThreadPoolExecutor(1, thread_name_prefix="flocktime-close")
     try:
-        await asyncio.get_running_loop().run_in_executor(pool, call)
+        with shield_if_cancelled():
+            # Without ``shield``, a cancellation would withdraw the call if its thread has not begun it yet.
+            await asyncio.shield(asyncio.get_running_loop().run_in_executor(pool, call))
     finally:
         pool.shutdown(wait=False)
 
