@@ -149,6 +149,17 @@ def test_a_cte_never_writes_twice(music) -> None:
     assert sorted(session.scalars(log.select())) == [1, 2, 3, 4, 5, 6, 7]
 
 
+@pytest.mark.parametrize("engine_name", ["sqlite", "postgresql"])
+def test_an_update_reads_a_cte_of_values(music) -> None:
+    """The check of a unique column reads the CTE too, although it is no ``SELECT``."""
+    session, m, _ = music
+    new = (
+        sa.values(sa.column("id", sa.Integer), sa.column("nick", sa.String)).data([(1, "x"), (2, "y")]).cte("new_nicks")
+    )
+    session.execute(sa.update(m.Author).add_cte(new).where(m.Author.id == new.c.id).values(nick=new.c.nick))
+    assert session.scalars(sa.select(m.Author.nick).where(m.Author.id < 3).order_by(m.Author.id)).all() == ["x", "y"]
+
+
 @pytest.mark.parametrize("engine_name", ["sqlite"])
 def test_a_bulk_update_that_restores_a_row_is_checked(music) -> None:
     """It reaches the tombstone, so it cannot give that row a deleted parent."""

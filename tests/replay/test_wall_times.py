@@ -230,3 +230,25 @@ def test_a_date_in_a_message_accuses_no_clock() -> None:
     text = '2026-01-01 00:00:00.1 asks\na {"a":1}\nbest before 2031-05-01 00:00:00\nb {"b":1, "a":1}\n'
     text += '2026-01-01 00:00:00.2 hears\na {"a":2, "b":1}\n2026-01-01 00:00:00.3 ends\nb {"b":2, "a":1}\n'
     assert replayed(text).diagnosis.suspects == []
+
+
+@pytest.mark.parametrize("message", ["-05 degrees", "-10, retrying", "+08"])
+def test_a_rare_signed_number_is_no_offset(message: str) -> None:
+    """As an offset, it would move its line hours away from the lines around it."""
+    texts = [f"2026/03/01 12:00:{second:02} {message if second in (3, 6) else 'ok'}" for second in range(10)]
+    assert times(recorded(log(*texts))) == [moment(f"2026-03-01 12:00:{second:02}") for second in range(10)]
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        pytest.param(["20:00:00 +08", "20:00:01 +08", "20:00:02 +08"], id="on every line"),
+        pytest.param(["12:00:00", "20:00:01+08", "12:00:02"], id="from one library"),
+        pytest.param(["13:00:00 +01", "13:00:01 +01", "14:00:02 +02"], id="summer time"),
+        pytest.param(["13:00:00 +01", "14:00:01 +02", "15:00:02 +03"], id="three zones"),
+    ],
+)
+def test_a_real_offset_in_hours_stays(written: list[str]) -> None:
+    """That holds even if few lines have the offset."""
+    found = times(recorded(log(*(f"2026-03-01 {time} ok" for time in written))))
+    assert found == [moment(f"2026-03-01 12:00:0{second}") for second in range(3)]
