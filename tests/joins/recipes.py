@@ -14,7 +14,7 @@ def with_prices():
 
 def matcher_code(timeout_s, stream):
     """Return the code that defines ``calls``, without its example. ``stream`` is from the guide's table of sources."""
-    code = source(GUIDE, "fs.Session(", ("fs.Session(30)", f"fs.Session({timeout_s})"))
+    code = source(GUIDE, "calls = both", ("fs.Session(30)", f"fs.Session({timeout_s})"))
     definition, _ = code.split("events = [")
     definition, replaced = re.subn(r"^stream = .*", f"stream = {stream}", definition, flags=re.MULTILINE)
     assert replaced == 1

@@ -1,10 +1,12 @@
 """The recipes that need no server."""
 
 import pickle
+from collections import Counter
 
 import pytest
 
-from flocktime import Timestamp
+import flocktime.stream as fs
+from flocktime import EventBuffer, Timestamp
 from flocktime.order import Ordered
 from tests.docs.pages import recipe
 from tests.joins import oracle, recipes
@@ -21,7 +23,7 @@ def histories(rng, campaign):
 @pytest.fixture
 def calls():
     """The first query of the guide, unchanged."""
-    return recipe(recipes.GUIDE, "fs.Session(")["calls"]
+    return recipe(recipes.GUIDE, "calls = both")["calls"]
 
 
 def call(second, kind, key=1):
@@ -61,6 +63,26 @@ def test_a_wrong_lookup_has_a_flag(histories, stalled):
         else:
             assert any(each.late for each in orders)
             assert not wrong
+
+
+@pytest.mark.parametrize("stalled", ["teas", "coffees"])
+def test_a_wrong_sum_has_doubtful_orders(histories, stalled):
+    """A price feed stalls. The clocks of the catalogues are ahead, and those of the checkouts are behind."""
+    changes = ("fs.Session(60)", "fs.Tumbling(1)"), ("in_order(shop)", "()")
+    names = {"fs": fs, "EventBuffer": EventBuffer, "with_prices": recipes.with_prices()}
+    revenue = recipe(recipes.GUIDE, "revenue =", *changes, **names)["revenue"]
+    for history in histories(stalled=stalled):
+        prices = oracle.prices(history.events)
+        expected = Counter()
+        for event in history.events:
+            if event["kind"] == "order":
+                second = Timestamp.from_str(event["flocktime"]).to_datetime().replace(microsecond=0)
+                expected[second] += prices[event["id"]] or 0
+        panes = list(revenue.start(stamped=True).panes(recipes.with_prices()(history.merged(), {})))
+        wrong = [pane for pane in panes if (pane.value["cents"] or 0) != expected[pane.start]]
+        assert wrong
+        assert all(pane.value["doubtful"] for pane in wrong)
+        assert any(not pane.value["doubtful"] for pane in panes)
 
 
 @pytest.mark.parametrize("stalled", [None, "payments"])

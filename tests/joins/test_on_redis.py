@@ -66,7 +66,7 @@ class RedisShop(Shop):
 
     def price_loop(self, *changes):
         address = ("redis.Redis(", f'redis.Redis("127.0.0.1", {self._server.port}, ')
-        return HURRY + source(GUIDE, "stream.redis import results", address, *changes)
+        return HURRY + source(GUIDE, 'name="orders"', address, *changes)
 
     def connection(self):
         return HURRY + CONNECTION.format(url=self._server.url)

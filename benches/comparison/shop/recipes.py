@@ -12,7 +12,7 @@ GUIDE = "guide/joins.md"
 
 # These blocks print the results of their examples.
 with redirect_stdout(StringIO()):
-    calls = recipe(GUIDE, "fs.Session(")["calls"]
+    calls = recipe(GUIDE, "calls = both")["calls"]
     with_prices = recipe(GUIDE, "def with_prices")["with_prices"]
 
 
