@@ -6,8 +6,9 @@ from collections import Counter
 import pytest
 
 import flocktime.stream as fs
-from flocktime import EventBuffer, Timestamp
-from flocktime.order import Ordered
+from flocktime import Clock, EventBuffer, Timestamp
+from flocktime.order import Ordered, in_order
+from flocktime.testing import ManualSource, SkewedSource
 from tests.docs.pages import recipe
 from tests.joins import oracle, recipes
 from tests.joins.history import TIMEOUT_S, History
@@ -100,6 +101,23 @@ def test_matches_equal_an_interval_join(histories, stalled):
         assert set(found.values()) == {True, False}
         if stalled:
             assert any(pane.replaces for pane in panes)
+
+
+@pytest.mark.parametrize(
+    ("skew_s", "max_lead_s", "is_answered"), [(0.3, 0.5, True), (-3, 0.5, True), (3, 0.5, False), (3, 5, True)]
+)
+def test_in_order_needs_room_for_a_fast_clock(skew_s, max_lead_s, is_answered):
+    """As the guide warns, a response beyond ``max_lead`` is set aside, so its request looks unanswered."""
+    now = ManualSource(START_S * 10**6)
+    with EventBuffer(1, clock=Clock(source=now)) as caller:
+        caller.push({"kind": "request", "id": 7})
+    with EventBuffer(1, clock=Clock(source=SkewedSource(skew_s, source=now))) as called:
+        called.push({"kind": "response", "id": 7})
+    merged = in_order(caller, called, clock=Clock(source=now), max_lead=max_lead_s)
+    asides = []
+    panes = recipes.stamped_matcher(30).start(stamped=True).panes(merged, aside=asides.append)
+    assert recipes.answers((pane.key, pane.value["seen"]) for pane in panes) == {7: is_answered}
+    assert [aside.reason for aside in asides] == ([] if is_answered else ["future"])
 
 
 def test_a_live_source_reports_timeouts(calls, caplog):

@@ -243,7 +243,7 @@ def test_a_rare_signed_number_is_no_offset(message: str) -> None:
     "written",
     [
         pytest.param(["20:00:00 +08", "20:00:01 +08", "20:00:02 +08"], id="on every line"),
-        pytest.param(["12:00:00", "20:00:01+08", "12:00:02"], id="from one library"),
+        pytest.param(["12:00:00", "20:00:01 +08", "12:00:02"], id="from one library"),
         pytest.param(["13:00:00 +01", "13:00:01 +01", "14:00:02 +02"], id="summer time"),
         pytest.param(["13:00:00 +01", "14:00:01 +02", "15:00:02 +03"], id="three zones"),
     ],
@@ -252,3 +252,9 @@ def test_a_real_offset_in_hours_stays(written: list[str]) -> None:
     """That holds even if few lines have the offset."""
     found = times(recorded(log(*(f"2026-03-01 {time} ok" for time in written))))
     assert found == [moment(f"2026-03-01 12:00:0{second}") for second in range(3)]
+
+
+def test_an_offset_without_a_space_always_counts() -> None:
+    """It cannot be the start of a message, even if the line is hours after the lines before it."""
+    found = times(recorded(log("2026-03-01 12:00:00 ok", "2026-03-01 12:00:01 ok", "2026-03-01T13:00:00-05 ok")))
+    assert found[-1] == moment("2026-03-01 18:00:00")

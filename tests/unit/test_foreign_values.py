@@ -1,10 +1,12 @@
 """The errors for values and tasks of other libraries say what to do."""
 
 import pickle
+from dataclasses import asdict
 from datetime import UTC, datetime
 
 import pytest
 
+import flocktime.stream as fs
 from flocktime import Clock, EventBuffer
 from flocktime.order import FeedFailed, in_order
 
@@ -38,3 +40,11 @@ def test_a_pickled_clock_has_a_remedy_for_task_pools():
     """A task of joblib has no code that runs when its worker starts."""
     with pytest.raises(TypeError, match="joblib, Dask or Ray, keep the clock in a module of its own"):
         pickle.dumps(Clock())
+
+
+def test_the_fields_of_a_query_do_not_reveal_its_aggregate():
+    """Streamlit's cache hashes ``asdict``, which is why the reference warns against a query as a cached function's argument."""
+    windows = fs.Stream().window(fs.Tumbling(60))
+    least, most = windows.agg(ms=fs.min("ms")), windows.agg(ms=fs.max("ms"))
+    assert least != most
+    assert asdict(least) == asdict(most)

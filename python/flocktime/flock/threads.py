@@ -15,7 +15,7 @@ from typing import Final
 
 from flocktime._backend import FlockMember
 from flocktime._common.arguments import seconds
-from flocktime._common.cancel_scopes import shield_if_cancelled
+from flocktime._common.cancel_scopes import delaying_cancellation
 from flocktime._common.errors import FlockError, NotReady
 from flocktime._common.steady import greenlet_sleep
 from flocktime.events.waiting import Deadline
@@ -51,7 +51,7 @@ async def run_in_own_thread(call: Callable[[], None]) -> None:
 
     pool = ThreadPoolExecutor(1, thread_name_prefix="flocktime-close")
     try:
-        with shield_if_cancelled():
+        async with delaying_cancellation():
             # Without ``shield``, a cancellation would withdraw the call if its thread has not begun it yet.
             await asyncio.shield(asyncio.get_running_loop().run_in_executor(pool, call))
     finally:
