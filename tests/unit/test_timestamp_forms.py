@@ -2,12 +2,15 @@
 
 from __future__ import annotations
 
+import inspect
 import json
+import pickle
 import random
 import uuid
 from contextlib import suppress
 from datetime import UTC, datetime, timedelta, timezone, tzinfo
 from typing import Any
+from unittest import mock
 from zoneinfo import ZoneInfo
 
 import pytest
@@ -229,3 +232,37 @@ def test_text_that_arrives_as_bytes(form, decoder, error):
     data = getattr(Timestamp(5), f"to_{form}")().encode()
     with pytest.raises(error, match=rf"Timestamp\.from_{form}\(data\.decode\(\)\) converts it"):
         getattr(Timestamp, decoder)(data)
+
+
+@pytest.mark.parametrize("form", ["bytes", "hex", "str", "json", "int"])
+def test_a_decoder_behaves_like_a_class_method(form):
+    """The compiled backend binds its decoders in advance. They can still be pickled, inspected, mocked and called on a value."""
+    ts = Timestamp(NOW_US, 7, node=0x2A, epoch=3)
+    name, value = f"from_{form}", getattr(ts, f"to_{form}")()
+    decoder = getattr(Timestamp, name)
+    assert getattr(ts, name)(value) == pickle.loads(pickle.dumps(decoder))(value) == ts
+    assert decoder.__self__ is Timestamp
+    assert len(inspect.signature(decoder).parameters) == 1
+    with mock.patch.object(Timestamp, name, autospec=True, return_value="mocked"):
+        assert getattr(Timestamp, name)(value) == "mocked"
+    assert getattr(Timestamp, name)(value) == ts
+
+
+def test_a_format_specification_applies_to_the_text():
+    """An f-string treats a timestamp like its text, and raises the same errors."""
+    ts = Timestamp(NOW_US, 7, node=0x2A, epoch=3)
+    for spec in "", "s", ">60", ".5", "*^55":
+        assert format(ts, spec) == ts.__format__(spec=spec) == format(str(ts), spec)
+    with pytest.raises(ValueError, match="Unknown format code 'd'"):
+        format(ts, "d")
+    with pytest.raises(TypeError):
+        ts.__format__(None)
+
+
+@pytest.mark.parametrize("time", ["24:00:00", "23:60:00", "23:59:60"])
+def test_a_day_ends_with_its_last_second(time):
+    """Each part of the time of day has its own limit, and there are no leap seconds."""
+    text = "00000_2026-12-31T{}.999999Z_0000_00000000002a"
+    assert str(Timestamp.from_str(text.format("23:59:59"))) == text.format("23:59:59")
+    with pytest.raises(InvalidTimestamp, match="no such date or time"):
+        Timestamp.from_str(text.format(time))
