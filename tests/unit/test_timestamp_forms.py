@@ -16,6 +16,7 @@ from zoneinfo import ZoneInfo
 import pytest
 
 from flocktime import ClockError, InvalidTimestamp, Timestamp
+from tests.interpreters import run_python
 from tests.stamps import MAX_PHYSICAL, NOW_US, stamp
 from tests.vectors.reading import decode, vectors
 
@@ -266,3 +267,17 @@ def test_a_day_ends_with_its_last_second(time):
     assert str(Timestamp.from_str(text.format("23:59:59"))) == text.format("23:59:59")
     with pytest.raises(InvalidTimestamp, match="no such date or time"):
         Timestamp.from_str(text.format(time))
+
+
+@pytest.mark.processes
+def test_a_second_import_replaces_the_shared_methods():
+    """The compiled classes outlive ``sys.modules``, but their shared methods must use the classes of the latest import."""
+    program = """
+import sys
+from unittest import mock
+with mock.patch.dict(sys.modules):
+    import flocktime
+import flocktime
+assert isinstance(flocktime.Clock().interval(), flocktime.Interval)
+"""
+    run_python("-P", "-c", program)
