@@ -6,4 +6,5 @@ mod os_clocks;
 mod reference;
 mod state;
 mod step;
+mod step_examples;
 mod utc;
