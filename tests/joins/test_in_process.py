@@ -68,7 +68,7 @@ def test_a_wrong_lookup_has_a_flag(histories, stalled):
 
 @pytest.mark.parametrize("stalled", ["teas", "coffees"])
 def test_a_wrong_sum_has_doubtful_orders(histories, stalled):
-    """A price feed stalls. The clocks of the catalogues are ahead, and those of the checkouts are behind."""
+    """A feed of prices stalls. The catalogue services have fast clocks, and the checkout services have slow clocks."""
     changes = ("fs.Session(60)", "fs.Tumbling(1)"), ("in_order(shop)", "()")
     names = {"fs": fs, "EventBuffer": EventBuffer, "with_prices": recipes.with_prices()}
     revenue = recipe(recipes.GUIDE, "revenue =", *changes, **names)["revenue"]
