@@ -168,6 +168,13 @@ def test_times_that_are_not_stored_are_refused(columns: str, name: str, tmp_path
         run_on_flink(TUMBLING, on)
 
 
+def create_csv_tables(on: Any, folder: Path, tables: dict[str, str]) -> None:
+    """``tables`` maps the name of each table to its columns. A dash in a file means NULL."""
+    for name, columns in tables.items():
+        storage = f"'connector' = 'filesystem', 'path' = '{folder}/{name}', 'format' = 'csv', 'csv.null-literal' = '-'"
+        on.execute_sql(f"CREATE TABLE {name} ({columns}) WITH ({storage})")
+
+
 def test_names_and_times_may_be_odd(tmp_path: Path) -> None:
     """Names of columns have any characters, times are before 1970, and a record without time is put aside."""
     names = ["a`; DROP TABLE records; --", "select", "it's"]
@@ -180,11 +187,7 @@ def test_names_and_times_may_be_odd(tmp_path: Path) -> None:
         "results": "k STRING, s BIGINT, v BIGINT",
         "asides": f"{columns}, t TIMESTAMP(3), r STRING",
     }
-    for name, its_columns in tables.items():
-        storage = (
-            f"'connector' = 'filesystem', 'path' = '{tmp_path}/{name}', 'format' = 'csv', 'csv.null-literal' = '-'"
-        )
-        on.execute_sql(f"CREATE TABLE {name} ({its_columns}) WITH ({storage})")
+    create_csv_tables(on, tmp_path, tables)
     (tmp_path / "records").mkdir()
     (tmp_path / "records" / "log.csv").write_text("-600,-500,x\n-400,-300,x\n-,0,x\n1,-,y\n-1,5,x\n")
     run_on_flink(query, on)
@@ -201,11 +204,7 @@ def test_a_computed_column_replaces_a_filter(tmp_path: Path) -> None:
         "results": "window_start BIGINT, n BIGINT",
         "asides": f"{columns}, wanted BIGINT, event_time TIMESTAMP(3), reason STRING",
     }
-    for name, its_columns in tables.items():
-        storage = (
-            f"'connector' = 'filesystem', 'path' = '{tmp_path}/{name}', 'format' = 'csv', 'csv.null-literal' = '-'"
-        )
-        on.execute_sql(f"CREATE TABLE {name} ({its_columns}) WITH ({storage})")
+    create_csv_tables(on, tmp_path, tables)
     (tmp_path / "records").write_text("1,1,5\n2,2,-\n3,3,7\n")
     run_on_flink(STREAM.window(fs.Tumbling(1)).agg(n=fs.sum("wanted")), on)
     assert read(tmp_path / "results") == [["0", "2"]]
