@@ -114,6 +114,14 @@ mod tests {
         assert_eq!(record.wait_us(16, START + 901 * SECOND), 0);
     }
 
+    /// The wait after 15 steps also applies to a thread that read the time a second before the steps were recorded.
+    #[test]
+    fn an_earlier_reading_does_not_end_the_longest_wait() {
+        let record = StepRecord::default();
+        assert_eq!(record.take(0, MAX_JOINED_EPOCH, START), Ok(()));
+        assert_eq!(record.wait_us(16, START - SECOND), 15 * PAUSE_US + 1_000_000);
+    }
+
     /// Times are compared modulo 48 bits.
     #[test]
     fn the_time_may_wrap() {

@@ -178,3 +178,24 @@ fn bounds_grow_with_age() {
         assert_eq!(source.bounded_reading(), Ok(base.bounded_reading()), "the time of the base, without a bound");
     }
 }
+
+/// An error bound also grows by the shared slew, in either direction: 500 ppm add 0.5 ms in a second, beside 0.2 ms of drift.
+#[test]
+fn bounds_grow_by_the_shared_slew() {
+    for u in [500e-6, -500e-6] {
+        let mut guidance = Guidance { error_ns: Some(1_000), ..flock(0.0) };
+        guidance.discipline.u = u;
+        assert_eq!(guidance.bound_at(1_000_000_000).unwrap().error_ns, 500_000 + 200_000 + 1_000);
+    }
+}
+
+/// With `raises_limit`, the larger of the drift limits of clock and flock applies.
+#[test]
+fn the_flock_raises_the_drift_limit() {
+    let _lock = one_at_a_time();
+    let (_, steering, source) = steered();
+    for (limit_us, in_force) in [(2_000_000, 2_000_000), (5_000, 500_000)] {
+        assert!(steering.publish(&Guidance { limit_us: Some(limit_us), raises_limit: true, ..flock(0.0) }));
+        assert_eq!(source.max_drift_us(Some(500_000)), Some(in_force));
+    }
+}

@@ -285,3 +285,25 @@ fn measuring_changes_nothing() {
     source.advance(100_000).unwrap();
     assert_eq!((clock.ahead_by_us(), clock.last()), (Ok(200_000), last));
 }
+
+/// `last` returns the loaded timestamp only until the clock issues a new timestamp.
+#[test]
+fn last_moves_on_from_the_loaded_timestamp() {
+    let source = ManualSource::new(2_000).expect("in range");
+    let loaded = remote(1_000, 0);
+    let clock = Clock::new(source, Config { last: Some(loaded), ..Config::new(next_node) });
+    assert_eq!(clock.last(), Some(loaded));
+    let issued = clock.now().unwrap();
+    assert_eq!(clock.last(), Some(issued));
+}
+
+/// A new clock that has issued only automatic timestamps may still skip to epoch 5. After one call of `now`, it may not.
+#[test]
+fn automatic_timestamps_keep_the_joining_window_open() {
+    let (_, joining) = clock(1_000);
+    joining.now_on_the_side().unwrap();
+    assert_eq!(joining.update(remote(1_000, 5), None, false).unwrap().epoch(), 5);
+    let (_, used) = clock(1_000);
+    used.now().unwrap();
+    assert!(matches!(used.update(remote(1_000, 5), None, false), Err(ClockError::Epoch { .. })));
+}

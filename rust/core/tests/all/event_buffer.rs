@@ -275,3 +275,19 @@ fn without_memory_events_stay_inside() {
     });
     assert_eq!((drained.map(events), counts), (Ok(vec![0, 1, 2, 3, 4]), vec![5]));
 }
+
+/// If one event arrives during a drain of 80 events, the drain prepares for only an eighth more: 80 + 10 + 1 events.
+#[test]
+fn a_drain_prepares_for_little_more_than_it_takes() {
+    let buffer = on(&source(), BufferConfig::new(1_000));
+    push_many(&buffer, &[0; 80]).unwrap();
+    let mut bounds = Vec::new();
+    let drained = buffer.try_drain(usize::MAX, |bound| {
+        if bounds.is_empty() {
+            push(&buffer, 1).unwrap();
+        }
+        bounds.push(bound);
+        Ok(())
+    });
+    assert_eq!((drained.unwrap().len(), bounds), (81, vec![80, 91]));
+}
