@@ -3,7 +3,7 @@
 use flocktime_flock::Verdict;
 use flocktime_flock::correction::State;
 
-use crate::cluster::{SECOND, TO_2051, TestCluster, scattered};
+use crate::cluster::{SECOND, TO_2051, TestCluster, address, scattered};
 
 const FAR_NS: i64 = 10 * SECOND as i64;
 
@@ -320,4 +320,38 @@ fn a_degraded_member_follows_two_others() {
         cluster.run(1.0);
         assert!(cluster.shown_skew_ns(0..3) < 1_000_000, "{} ns", cluster.shown_skew_ns(0..3));
     }
+}
+
+/// A member that joins a synchronised flock tightens its drift limit at once. If only two of its first three voters are
+/// synchronised, the flock may still be forming, so the member waits.
+#[test]
+fn only_a_member_that_finds_a_flock_tightens_its_limit_at_once() {
+    for (third_state, tightens) in [(State::Synchronised, true), (State::Joining, false)] {
+        let mut cluster = TestCluster::synchronised(4, 92);
+        // Degraded peers do not vote. They all recover at the start of a round, so the first three votes arrive together.
+        for member in &mut cluster.members[1..] {
+            member.change = Some(Box::new(|packet, _| packet.state = State::Degraded));
+        }
+        cluster.restart(0, |_| {});
+        while cluster.members[0].counters().rounds < 10 {
+            cluster.run(0.001);
+        }
+        cluster.members[1].change = None;
+        cluster.members[2].change = None;
+        cluster.members[3].change = Some(Box::new(move |packet, _| packet.state = third_state));
+        cluster.run(8.0);
+        cluster.expect(0..1, State::Synchronised);
+        assert_eq!(cluster.members[0].machine.guidance().limit_us.is_some(), tightens, "{third_state:?}");
+    }
+}
+
+/// A new member keeps rounds of one second while its only listed peer is down, although an unlisted member polls it.
+#[test]
+fn a_new_member_does_not_hurry_while_no_listed_peer_answers() {
+    let mut cluster = TestCluster::synchronised(2, 93);
+    cluster.restart(1, |_| {});
+    cluster.members[1].machine.set_peers(&[address(99)]);
+    cluster.run(10.0);
+    let counters = cluster.members[1].counters();
+    assert!(counters.accepted > 0 && counters.rounds <= 12, "{counters:?}");
 }

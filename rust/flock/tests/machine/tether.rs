@@ -1,6 +1,8 @@
 //! What the simulator cannot show about following the reference: members of earlier versions, lists of peers that change, and the
 //! packets themselves. The scenarios of `python/flocktime/simulation/_real_time.py` cover the rest.
 
+use std::collections::BTreeSet;
+
 use flocktime_flock::correction::State;
 use flocktime_flock::packet::{Kind, SIZE, SetbackFields, decode};
 use flocktime_flock::{Hold, OrderRefusal};
@@ -136,4 +138,124 @@ fn a_false_setback_raises_no_limit() {
         cluster.run(0.05);
         assert!(cluster.members.iter().all(|member| !member.machine.guidance().raises_limit));
     }
+}
+
+/// A report shows how far each peer's OS clock is ahead of the flock.
+#[test]
+fn a_report_shows_the_os_clock_of_a_peer() {
+    let mut cluster = with_equal_os_clocks(4, 407);
+    cluster.members[3].host.os_offset_ns.set(2 * SECOND as i64);
+    cluster.run(3.0);
+    let ahead_ns = cluster.sees(0, 3).unwrap().os_clock_ns.unwrap();
+    assert!((ahead_ns - 2e9).abs() < 10e6, "{ahead_ns} ns");
+}
+
+/// The wait for an automatic step does not begin while one OS clock of five confirms the flock's time.
+#[test]
+fn one_os_clock_vetoes_an_automatic_step() {
+    let mut cluster = with_equal_os_clocks(5, 408);
+    assert_eq!(cluster.members[0].report().rounds_until_step, None, "the flock is on time");
+    set_os_clocks(&cluster, 2 * SECOND as i64);
+    cluster.members[4].host.os_offset_ns.set(0);
+    cluster.run(5.0);
+    assert_eq!(cluster.members[0].report().rounds_until_step, None, "one OS clock confirms the flock");
+    set_os_clocks(&cluster, 2 * SECOND as i64);
+    cluster.run(5.0);
+    assert!(cluster.members[0].report().rounds_until_step.is_some());
+}
+
+/// If the OS clocks jump by a second, a member holds for 60 rounds before it slews towards them.
+#[test]
+fn a_far_reference_must_be_steady_for_60_rounds() {
+    let mut cluster = with_equal_os_clocks(3, 409);
+    set_os_clocks(&cluster, SECOND as i64);
+    let mut held_rounds = BTreeSet::new();
+    for _ in 0..140 {
+        cluster.run(0.5);
+        let report = cluster.members[0].report();
+        if report.hold == Some(Hold::Unsteady) {
+            held_rounds.insert(report.round);
+        }
+    }
+    assert_eq!(held_rounds.len(), 60);
+}
+
+/// Sets all OS clocks to this offset, and orders a step to them through member 0. The step is due after 30 s.
+fn order_step_to(cluster: &mut TestCluster, offset_ns: i64) {
+    cluster.members.iter_mut().for_each(|member| member.may_go_back = offset_ns < 0);
+    set_os_clocks(cluster, offset_ns);
+    cluster.run(5.0);
+    let member = &mut cluster.members[0];
+    member.machine.order_step(&member.host).unwrap();
+}
+
+/// An ordered step of 2 s is cancelled if the OS clocks move on to 10 s, because the step no longer leads to them.
+#[test]
+fn an_order_is_cancelled_if_the_reference_moves() {
+    let mut cluster = with_equal_os_clocks(3, 410);
+    order_step_to(&mut cluster, 2 * SECOND as i64);
+    cluster.run(5.0);
+    assert!(cluster.members[1].report().announcement.is_some());
+    set_os_clocks(&cluster, 10 * SECOND as i64);
+    cluster.run(30.0);
+    assert_eq!(joint_steps(&cluster), 0);
+}
+
+/// After a step, a flock that is two minutes old still waits for its age before the next step. Only a return to its former time
+/// has the shortest wait, which is 60 rounds.
+#[test]
+fn only_a_return_to_the_former_time_has_the_shortest_wait() {
+    let mut cluster = with_equal_os_clocks(3, 411);
+    cluster.run(90.0);
+    order_step_to(&mut cluster, 2 * SECOND as i64);
+    cluster.run(35.0);
+    assert_eq!(joint_steps(&cluster), 3);
+    let mut wait_for = |offset_ns: i64| {
+        set_os_clocks(&cluster, offset_ns);
+        cluster.run(5.0);
+        cluster.members[0].report().rounds_until_step.unwrap()
+    };
+    assert!(wait_for(10 * SECOND as i64) > 100);
+    assert!(wait_for(0) < 60);
+}
+
+/// After an ordered step back by an hour, a member accepts timestamps that are an hour ahead until the new epoch begins. The clock
+/// of a `TestHost` never enters that epoch.
+#[test]
+fn a_step_back_raises_the_drift_limit_until_the_new_epoch() {
+    let mut cluster = with_equal_os_clocks(3, 412);
+    order_step_to(&mut cluster, -HOUR);
+    cluster.run(35.0);
+    assert_eq!(joint_steps(&cluster), 3);
+    let guidance = cluster.members[0].machine.guidance();
+    assert!(guidance.raises_limit && guidance.limit_us > Some(3_600_000_000), "{guidance:?}");
+}
+
+/// A member that missed a step back by an hour catches up and begins a new epoch, even if one peer does not count that step. Only
+/// an operator can have ordered such a large step.
+#[test]
+fn a_missed_step_back_by_an_hour_begins_a_new_epoch() {
+    let mut cluster = with_equal_os_clocks(5, 413);
+    cluster.members[3].change = Some(Box::new(|packet, _| packet.tether.as_mut().unwrap().steps = 0));
+    cluster.members[4].running = false;
+    order_step_to(&mut cluster, -HOUR);
+    cluster.run(35.0);
+    assert_eq!(joint_steps(&cluster), 4);
+    cluster.members[4].running = true;
+    cluster.run(10.0);
+    assert_eq!(joint_steps(&cluster), 5);
+    assert!(cluster.members[4].host.merged.borrow().iter().any(|(merged, _)| merged.epoch() == 1));
+}
+
+/// One member of a pair restarts while both OS clocks are an hour ahead of the flock. It adopts the flock's time, so that the
+/// pair can step together.
+#[test]
+fn a_new_member_joins_a_flock_that_is_late() {
+    let mut cluster = with_equal_os_clocks(2, 414);
+    set_os_clocks(&cluster, HOUR);
+    cluster.run(3.0);
+    cluster.restart(1, |_| {});
+    cluster.run(20.0);
+    cluster.expect(0..2, State::Synchronised);
+    assert!(cluster.error_ns(1).abs() < 100 * MILLISECOND, "{} ns", cluster.error_ns(1));
 }
