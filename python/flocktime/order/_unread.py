@@ -1,7 +1,7 @@
 """Keeps the events of ``in_order_async.aclose`` for a later call, if the caller discards them in a cancelled scope.
 
-A cancelled ``await`` usually has no effect, so programs call ``aclose`` in a ``finally`` block, and fetch the events with a second
-call. Other programs use the results of both calls. Both kinds must get each event once.
+A cancelled ``await`` usually has no effect, so programs call ``aclose`` in a ``finally`` block, and fetch the events with a
+second call. Other programs use the results of both calls. Both kinds must get each event once.
 """
 
 from __future__ import annotations
