@@ -19,7 +19,7 @@ if TYPE_CHECKING:
 
     Rows = Mapping[str, Callable[[Any], Table]]
 
-__all__ = ["ALWAYS_CHECKED", "NO_LIMITS", "parser", "run", "run_rows"]
+__all__ = ["ALWAYS_CHECKED", "NO_LIMITS", "chosen", "parser", "run", "run_rows"]
 
 #: Descriptions of ``--check`` where it changes nothing.
 ALWAYS_CHECKED = "no effect: without it, the exit code is 1 as well if a limit is missed"
@@ -37,6 +37,19 @@ def parser(name: str, about: str | None, check: str = "exit with 1 if a limit is
     found = argparse.ArgumentParser(prog=f"python -m benches {name}", description=(about or "").partition("\n")[0])
     found.add_argument("--check", action="store_true", help=check)
     return found
+
+
+def chosen(kind: str, given: str, known: Collection[str]) -> list[str]:
+    """Return the names that an option separates by commas, in the order of ``known``.
+
+    Raises:
+        ValueError: A name is unknown.
+    """
+    names = given.split(",")
+    for name in names:
+        if name not in known:
+            raise ValueError(f"there is no {kind} {name!r}: choose from {', '.join(known)}")
+    return [name for name in known if name in names]
 
 
 def run(
@@ -90,8 +103,8 @@ def run_rows(
         for row, measure in rows.items():
             print(f"{row:12} {(measure.__doc__ or '').partition(chr(10))[0]}")
         return 0
-    chosen = [row for row in rows if row not in by_name_only] if options.rows in ([], ["all"]) else options.rows
-    unknown = [row for row in chosen if row not in rows]
+    named = [row for row in rows if row not in by_name_only] if options.rows in ([], ["all"]) else options.rows
+    unknown = [row for row in named if row not in rows]
     if unknown:
         print(f"no row {', '.join(unknown)}; the rows are {', '.join(rows)}", file=sys.stderr)
         return 2
@@ -103,8 +116,8 @@ def run_rows(
         return 2
     given = {one.name: getattr(options, one.name) for one in fields(kind)}
     given = {option: value for option, value in given.items() if value is not None}
-    settings = {row: kind(**{**defaults.get(row, {}), **given}) for row in chosen}
-    missed, failed = _run({row: rows[row] for row in chosen}, settings, options)
+    settings = {row: kind(**{**defaults.get(row, {}), **given}) for row in named}
+    missed, failed = _run({row: rows[row] for row in named}, settings, options)
     for line in [*(f"MISSED {one}" for one in missed if options.check), *(f"FAILED {one}" for one in failed)]:
         print(line, file=sys.stderr)
     if options.check and missed:

@@ -24,7 +24,7 @@ from unittest.mock import patch
 from uuid import uuid4
 
 import redis
-from benches.common.command import run
+from benches.common.command import chosen, run
 from pydantic import BaseModel
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
@@ -41,6 +41,7 @@ SESSIONS = 50_000
 #: Events per second, and the number of events that are sent at this rate.
 LOW_RATE = 20
 LOW_RATE_EVENTS = 200
+PARTS = ["slow", "full", "decode", "memory", "checkpoints"]
 
 
 class Cost(NamedTuple):
@@ -216,29 +217,35 @@ def share_of_checkpoints(client: redis.Redis, events: int) -> float:
     return sum(costs) / (time.process_time() - began)
 
 
-def speed(*, events: int, turns: int) -> Table:
-    """Measure the CPU time, the memory and the checkpoints."""
+def speed(*, parts: str, events: int, turns: int) -> Table:
+    """Measure the CPU time, the memory and the checkpoints. The names of the parts are separated by commas."""
+    names = chosen("part", parts, PARTS)
     if redis.utils.HIREDIS_AVAILABLE:
         raise HarnessError("the limits apply without hiredis: uninstall it")
     table = Table("redis", "the Redis writer and collector", {"events": events, "turns": turns})
     with Server("--save", "") as server:
         client = server.client
         fill(client, events)
-        add_low_rate(table, client, LOW_RATE_EVENTS)
-        add_full_speed(table, client, events, turns)
-        add_decode(table, client, events, turns)
-        short = peak_kib(server.url, events)
-        fill(client, 10 * events)
-        table.add("peak memory with ten times the backlog", peak_kib(server.url, 10 * events) / short, most=1.2)
-        fill(client, 50 * events)
-        share = share_of_checkpoints(client, 50 * events)
-        table.add(f"share of CPU time for checkpoints of {SESSIONS:,} sessions", 100 * share, "%", most=20)
+        if "slow" in names:
+            add_low_rate(table, client, LOW_RATE_EVENTS)
+        if "full" in names:
+            add_full_speed(table, client, events, turns)
+        if "decode" in names:
+            add_decode(table, client, events, turns)
+        if "memory" in names:
+            short = peak_kib(server.url, events)
+            fill(client, 10 * events)
+            table.add("peak memory with ten times the backlog", peak_kib(server.url, 10 * events) / short, most=1.2)
+        if "checkpoints" in names:
+            fill(client, 50 * events)
+            share = share_of_checkpoints(client, 50 * events)
+            table.add(f"share of CPU time for checkpoints of {SESSIONS:,} sessions", 100 * share, "%", most=20)
     return table
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Measure and print all bars. Returns the exit code."""
-    return run("redis_speed", __doc__, speed, arguments, events=30_000, turns=5)
+    return run("redis_speed", __doc__, speed, arguments, parts=",".join(PARTS), events=30_000, turns=5)
 
 
 if __name__ == "__main__":

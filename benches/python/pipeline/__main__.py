@@ -2,19 +2,21 @@
 
 Producers in one process stamp events, without serialisation. A collector merges the events, and calculates a count and a p95 for
 20 keys. The baseline uses ``SimpleQueue``, which is unbounded, or ``asyncio.Queue``. flocktime and the baseline run in turns,
-and a ratio is the median of the ratios within each turn. The table contains these measurements:
+and a ratio is the median of the ratios within each turn. ``--parts`` selects from these measurements:
 
-- Three producers at full speed, with windows of 50 ms. The garbage collector runs for the whole pipeline, but not for single
-  stages. The whole therefore takes somewhat longer than the sum of its stages, and the table contains that ratio. If the slowest
-  turn takes much longer than the fastest, the machine's speed changed: repeat the run before you publish its times.
-- One producer thread at full speed and at 2,000 events per second, with windows of 1 s, with and without ``linger``.
-- An idle merge of 1,000 event buffers.
-- ``save()`` with up to 100,000 open windows.
-- The peak memory with three producers.
+- ``full``: Three producers at full speed, with windows of 50 ms. The garbage collector runs for the whole pipeline, but not for
+  single stages. The whole therefore takes somewhat longer than the sum of its stages, and the table contains that ratio. If the
+  slowest turn takes much longer than the fastest, the machine's speed changed: repeat the run before you publish its times.
+- ``live``: One producer thread at full speed and at 2,000 events per second, with windows of 1 s, with and without ``linger``.
+  The plain baseline has no threads and no timeout, so an idle feed stalls it. A second baseline waits for an idle feed only for
+  ``max_wait``, as ``in_order`` does. The limits are relative to the plain baseline.
+- ``idle``: An idle merge of 1,000 event buffers.
+- ``save``: ``save()`` with up to 100,000 open windows.
+- ``memory``: The peak memory with three producers.
 
 A wrong result ends the benchmark with exit code 2.
 
-Takes 3 min. Needs Linux.
+Takes 4 min. Needs Linux.
 """
 
 from __future__ import annotations
@@ -24,12 +26,13 @@ import os
 import subprocess
 import sys
 from collections.abc import Sequence
+from itertools import product
 from operator import truediv
 from pathlib import Path
 from statistics import median
 from typing import Any, NamedTuple
 
-from benches.common.command import run
+from benches.common.command import chosen, run
 from benches.python.pipeline.checkpoints import QUERIES, STEPS
 from benches.python.pipeline.job import PRODUCERS
 from benches.python.pipeline.live import LINGER_S
@@ -37,6 +40,7 @@ from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 
 ROOT = Path(__file__).parents[3]
+PARTS = ["full", "live", "idle", "save", "memory"]
 BACKENDS = ("compiled", "pure")
 BASELINES = {"threads": "SimpleQueue", "asyncio": "asyncio.Queue"}
 LIVE_RATE, IDLE_BUFFERS = 2000, 1000
@@ -107,11 +111,12 @@ def _add_case(table: Table, case: Case, events: int, turns: int, seed: int) -> N
     costs = _in_worker(
         case.backend, "live", kind=case.kind, feeds=case.feeds, rate=case.rate, events=events, turns=turns, seed=seed
     )
-    baseline = median(turn["standard library"] for turn in costs)
-    table.add(f"1 producer, {speed}, {case.feeds} {case.kind}: standard library", baseline, "us")
+    baseline = median(turn["plain"] for turn in costs)
+    table.add(f"1 producer, {speed}, {case.feeds} {case.kind}, {case.backend}: the plain baseline", baseline, "us")
+    table.add("  the baseline with a timeout", median(turn["with a timeout"] for turn in costs), "us")
     for subject, limit in (("without linger", None), ("with linger", case.limit)):
-        table.add(f"  {case.backend} {subject}", median(turn[subject] for turn in costs), "us")
-        table.add("    relative", median(turn[subject] / turn["standard library"] for turn in costs), most=limit)
+        table.add(f"  {subject}", median(turn[subject] for turn in costs), "us")
+        table.add("    relative", median(turn[subject] / turn["plain"] for turn in costs), most=limit)
 
 
 def _add_idle(table: Table, backend: str, seconds: float) -> None:
@@ -133,20 +138,25 @@ def _add_memory(table: Table, backend: str, mode: str, events: int, seed: int) -
     table.add("  with ten times the events, relative", long / short, most=MEMORY_LIMIT)
 
 
-def measure(events: int, turns: int, seed: int) -> Table:
-    """Measure all stages, the whole pipeline, its checkpoints and its memory."""
+def measure(parts: str, events: int, turns: int, seed: int) -> Table:
+    """Measure the parts, whose names are separated by commas."""
+    names = chosen("part", parts, PARTS)
     if events < PRODUCERS or turns < 1:
         raise ValueError(f"--events must be at least {PRODUCERS} and --turns at least 1, not {events} and {turns}")
     table = Table("pipeline", "clock, buffer, order and windows", {"events": events, "turns": turns, "seed": seed})
-    _add_cpu(table, events, CPU_TURNS_FACTOR * turns, seed)
-    for case in CASES:
-        _add_case(table, case, events, turns, seed)
-    for backend in BACKENDS:
-        _add_idle(table, backend, seconds=2)
-    for windows in (1000, 10_000, 100_000):
-        _add_save(table, windows, turns)
-    for backend in BACKENDS:
-        for mode in BASELINES:
+    if "full" in names:
+        _add_cpu(table, events, CPU_TURNS_FACTOR * turns, seed)
+    if "live" in names:
+        for case in CASES:
+            _add_case(table, case, events, turns, seed)
+    if "idle" in names:
+        for backend in BACKENDS:
+            _add_idle(table, backend, seconds=2)
+    if "save" in names:
+        for windows in (1000, 10_000, 100_000):
+            _add_save(table, windows, turns)
+    if "memory" in names:
+        for backend, mode in product(BACKENDS, BASELINES):
             _add_memory(table, backend, mode, events, seed)
     table.remarks += [
         f"us: CPU time per event in all threads. Figures at {LIVE_RATE:,}/s exclude the producer's thread.",
@@ -159,4 +169,4 @@ def measure(events: int, turns: int, seed: int) -> Table:
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Measure and print all figures. Returns the exit code."""
-    return run("pipeline", __doc__, measure, arguments, events=90_000, turns=3, seed=1)
+    return run("pipeline", __doc__, measure, arguments, parts=",".join(PARTS), events=90_000, turns=3, seed=1)

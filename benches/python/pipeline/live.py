@@ -14,7 +14,7 @@ from threading import Thread
 from time import monotonic, process_time, sleep, thread_time
 from typing import Any
 
-from benches.python.pipeline import with_flocktime, with_stdlib
+from benches.python.pipeline import with_flocktime, with_stdlib, with_timeout
 from benches.python.pipeline.job import CAPACITY, Event, Result, check_counts, sources
 
 from flocktime import Clock, EventBuffer
@@ -96,11 +96,39 @@ async def _baseline_async(producer: Producer, feeds: int) -> list[Result]:
     return await with_stdlib.collect_async(queues, WINDOW_S * 10**9)
 
 
-#: flocktime's collector and the baseline for each kind of feed.
+def _start_inbox(producer: Producer, feeds: int, put: Callable[[with_timeout.Message], object]) -> None:
+    """All feeds share one queue, which is the cheapest way to wait for any of them."""
+    producer.start(
+        range(feeds),
+        lambda feed, event: put((time.time_ns(), feed, event)),
+        lambda feed: put((with_timeout.END, feed, None)),
+    )
+
+
+def _timeout_buffers(producer: Producer, feeds: int) -> list[Result]:
+    inbox = SimpleQueue[with_timeout.Message]()
+    _start_inbox(producer, feeds, inbox.put)
+    return list(with_stdlib.windows(with_timeout.merge(inbox, feeds, MAX_WAIT_S), WINDOW_S * 10**9))
+
+
+def _timeout_iterables(producer: Producer, feeds: int) -> list[Result]:
+    queues = _start_queues(producer, feeds, lambda queue, event: queue.put((time.time_ns(), event)))
+    inbox = with_timeout.read_in_threads([iter(queue.get, None) for queue in queues])
+    return list(with_stdlib.windows(with_timeout.merge(inbox, feeds, MAX_WAIT_S), WINDOW_S * 10**9))
+
+
+async def _timeout_async(producer: Producer, feeds: int) -> list[Result]:
+    inbox = asyncio.Queue[with_timeout.Message]()
+    _start_inbox(producer, feeds, partial(asyncio.get_running_loop().call_soon_threadsafe, inbox.put_nowait))
+    merged = [pair async for pair in with_timeout.merge_async(inbox, feeds, MAX_WAIT_S)]
+    return list(with_stdlib.windows(merged, WINDOW_S * 10**9))
+
+
+#: For each kind of feed: flocktime's collector, the plain baseline, and the baseline with a timeout.
 COLLECTORS = {
-    "buffers": (_buffers, _baseline),
-    "iterables": (_iterables, _baseline),
-    "buffers with asyncio": (_buffers_async, _baseline_async),
+    "buffers": (_buffers, _baseline, _timeout_buffers),
+    "iterables": (_iterables, _baseline, _timeout_iterables),
+    "buffers with asyncio": (_buffers_async, _baseline_async, _timeout_async),
 }
 
 
@@ -120,9 +148,10 @@ def _event_us(collect: Callable[..., Any], feeds: int, rate: int | None, events:
 
 def costs(*, kind: str, feeds: int, rate: int | None, events: int, turns: int, seed: int) -> list[dict[str, float]]:
     """The CPU microseconds per event of each subject in each turn."""
-    collect, baseline = COLLECTORS[kind]
+    collect, plain, with_a_timeout = COLLECTORS[kind]
     subjects = {
-        "standard library": baseline,
+        "plain": plain,
+        "with a timeout": with_a_timeout,
         "without linger": partial(collect, linger=0),
         "with linger": partial(collect, linger=LINGER_S),
     }
