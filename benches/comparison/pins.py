@@ -3,12 +3,13 @@
 from __future__ import annotations
 
 from importlib.metadata import PackageNotFoundError, version
-from typing import TYPE_CHECKING
+from pathlib import Path
 
-if TYPE_CHECKING:
-    from pathlib import Path
+from tests.campaigns.common.processes import HarnessError
 
-__all__ = ["deviations", "pinned"]
+__all__ = ["check_engines"]
+
+HERE = Path(__file__).parent
 
 
 def pinned(requirements: Path) -> dict[str, str]:
@@ -28,3 +29,9 @@ def deviations(requirements: Path) -> list[str]:
         if found != wanted:
             wrong.append(f"{name} {wanted} is needed, {found} is installed")
     return [*wrong, f"pip install -r {requirements}"] if wrong else []
+
+
+def check_engines() -> None:
+    """Raise ``HarnessError`` unless the measured versions of the stream engines are installed."""
+    if wrong := deviations(HERE / "engines.txt") + deviations(HERE / "engines-kafka.txt"):
+        raise HarnessError("\n".join(wrong))

@@ -3,30 +3,28 @@
 The engines read the same topic in turns, and must store the same rows. The limits apply to the median ratio of CPU times, for
 the collector and PostgreSQL together. In the live shapes, flocktime and Pathway keep up with a producer instead.
 
-Takes 11 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the packages in benches/comparison/kafka_to_postgres/README.md.
+Takes 11 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations
 
 import os
 import sys
-from pathlib import Path
 from statistics import median
 from typing import TYPE_CHECKING
 
 from benches.common import command
 from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS, SHAPES
-from benches.comparison.pins import deviations
+from benches.comparison.pins import check_engines
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
-    from collections.abc import Collection, Sequence
+    from collections.abc import Sequence
 
     from benches.comparison.kafka_to_postgres.servers import Servers
     from benches.comparison.kafka_to_postgres.trials import Backlog, Cost
 
-HERE = Path(__file__).parent
 PEERS = ["pathway", "bytewax", "quix"]
 ENGINES = ["loop", "flocktime", *PEERS]
 #: These engines take the longest, and no limit depends on them. They run only in the first turn of the smaller shapes.
@@ -59,8 +57,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def measure(*, engines: str, shapes: str, messages: int, turns: int, restarts: int, seconds: int) -> Table:
     """Measure the engines on the shapes. The names of both are separated by commas."""
-    engine_names = _chosen("engine", engines, ENGINES)
-    shape_names = _chosen("shape", shapes, [*SHAPES, *LIVE_PARTITIONS])
+    engine_names = command.chosen("engine", engines, ENGINES)
+    shape_names = command.chosen("shape", shapes, [*SHAPES, *LIVE_PARTITIONS])
     if messages < 1 or turns < 1:
         raise ValueError(f"--messages and --turns must be at least 1, not {messages} and {turns}")
     if seconds < 5:
@@ -92,21 +90,11 @@ def measure(*, engines: str, shapes: str, messages: int, turns: int, restarts: i
     return table
 
 
-def _chosen(kind: str, given: str, known: Collection[str]) -> list[str]:
-    names = given.split(",")
-    for name in names:
-        if name not in known:
-            raise ValueError(f"there is no {kind} {name!r}: choose from {', '.join(known)}")
-    return [name for name in known if name in names]
-
-
 def _check_environment(engines: list[str]) -> None:
     if not os.environ.get("KAFKA_JARS"):
         raise HarnessError("KAFKA_JARS is not set: run ./check kafka, and set it to .check/kafka")
     if any(engine in PEERS for engine in engines):
-        wrong = deviations(HERE / "requirements.txt") + deviations(HERE / "requirements-kafka.txt")
-        if wrong:
-            raise HarnessError("\n".join(wrong))
+        check_engines()
 
 
 def _take_turns(backlog: Backlog, shape: str, engines: list[str], turns: int) -> dict[str, list[Cost]]:

@@ -3,7 +3,7 @@
 The engines run alternately on the same dictionaries, and the figure is the median ratio of their CPU times. Every result must
 equal DuckDB's.
 
-Takes 3 min. Needs benches/comparison/nexmark/requirements.txt.
+Takes 3 min. Needs the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations
@@ -11,7 +11,6 @@ from __future__ import annotations
 import gc
 import logging
 import sys
-from pathlib import Path
 from statistics import median
 from time import process_time
 from typing import TYPE_CHECKING
@@ -19,16 +18,14 @@ from typing import TYPE_CHECKING
 from benches.common import command
 from benches.comparison.nexmark import on_flocktime
 from benches.comparison.nexmark.workload import comparable, make_records
-from benches.comparison.pins import deviations
+from benches.comparison.pins import check_engines
 from tests.campaigns.common.figures import Table
-from tests.campaigns.common.processes import HarnessError
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from benches.comparison.nexmark.workload import Record
 
-REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 #: The highest acceptable CPU time of each query, relative to Bytewax.
 LIMITS = {
     "q4": 0.65,
@@ -54,12 +51,8 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def measure(queries: str, events: int, turns: int, seed: int) -> Table:
     """Measure the queries, whose names are separated by commas."""
-    names = queries.split(",")
-    for name in names:
-        if name not in LIMITS:
-            raise ValueError(f"there is no query {name!r}: choose from {', '.join(LIMITS)}")
-    if wrong := deviations(REQUIREMENTS):
-        raise HarnessError("\n".join(wrong))
+    names = command.chosen("query", queries, LIMITS)
+    check_engines()
     logging.getLogger("flocktime.stream").setLevel(logging.ERROR)  # q16 warns that it compares "22:13" as text.
     table = Table("nexmark", "CPU time relative to Bytewax", {"events": events, "turns": turns, "seed": seed})
     for name in names:

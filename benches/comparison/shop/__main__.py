@@ -3,7 +3,7 @@
 The engines run alternately on the same events. The benchmark counts the orders that get an outdated price, and measures the CPU
 time and the memory of the recipes in docs/guide/joins.md.
 
-Takes 5 min. Needs root, Java 17, KAFKA_JARS and the packages in benches/comparison/shop/README.md.
+Takes 5 min. Needs root, Java 17, KAFKA_JARS and the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations
@@ -17,7 +17,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from benches.common import command
-from benches.comparison.pins import deviations
+from benches.comparison.pins import check_engines
 from benches.comparison.shop import memory
 from benches.comparison.shop.workload import SECOND_US, Shop, count_outdated, of_kind
 from tests.campaigns.common.figures import Table
@@ -29,7 +29,6 @@ if TYPE_CHECKING:
     from benches.comparison.shop.trials import Trial
     from benches.comparison.shop.workload import Event
 
-HERE = Path(__file__).parent
 PARTS = ["process", "kafka", "memory"]
 #: The highest acceptable CPU time of the in-process lookup, relative to Bytewax with the same timestamps.
 CPU_LIMIT = 0.5
@@ -46,10 +45,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 
 def measure(parts: str, seconds: int, turns: int, seed: int) -> Table:
     """Measure the parts, whose names are separated by commas."""
-    names = parts.split(",")
-    for name in names:
-        if name not in PARTS:
-            raise ValueError(f"there is no part {name!r}: choose from {', '.join(PARTS)}")
+    names = command.chosen("part", parts, PARTS)
     if seconds < 1 or turns < 1:
         raise ValueError(f"--seconds and --turns must be at least 1, not {seconds} and {turns}")
     _check_environment(names)
@@ -58,6 +54,7 @@ def measure(parts: str, seconds: int, turns: int, seed: int) -> Table:
     events = Shop(start_s * SECOND_US, seed).run(seconds)
     settings = {"events": len(events), "orders": len(of_kind(events, "order")), "turns": turns, "seed": seed}
     table = Table("shop", "Orders joined with prices, while one clock is 0.4 s behind", settings)
+    table.add("orders", settings["orders"])
     if "process" in names:
         _compare_in_process(table, events, turns)
     if "kafka" in names:
@@ -71,9 +68,7 @@ def _check_environment(parts: list[str]) -> None:
     if "kafka" in parts and not os.environ.get("KAFKA_JARS"):
         raise HarnessError("KAFKA_JARS is not set: run ./check kafka, and set it to .check/kafka")
     if "process" in parts or "kafka" in parts:
-        wrong = deviations(HERE / "requirements.txt") + deviations(HERE / "requirements-kafka.txt")
-        if wrong:
-            raise HarnessError("\n".join(wrong))
+        check_engines()
 
 
 def _compare_in_process(table: Table, events: list[Event], turns: int) -> None:

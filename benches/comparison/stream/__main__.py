@@ -3,7 +3,7 @@
 Each engine counts the events of 100 keys per second, at 1,000 events a second that arrive up to 2 s late. Then one event has a
 time that is far ahead, and the others that are missing in the counts are lost. At last, the same log is replayed three times.
 
-Takes 2 min. Needs benches/comparison/stream/requirements.txt.
+Takes 2 min. Needs the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations
@@ -13,24 +13,22 @@ import sys
 from collections import Counter
 from datetime import UTC, datetime, timedelta
 from math import isclose
-from pathlib import Path
 from random import Random
 from statistics import median
 from time import process_time, time
 from typing import TYPE_CHECKING, Any
 
 from benches.common import command
-from benches.comparison.pins import deviations
+from benches.comparison.pins import check_engines
 from benches.comparison.stream import percentiles
 from benches.comparison.stream.contestants import CONTESTANTS, DELAY_MS, SECOND_MS, milliseconds
-from tests.campaigns.common.timing import describe_machine
+from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
     from benches.comparison.stream.contestants import Counts, Event
 
-REQUIREMENTS = Path(__file__).with_name("requirements.txt")
 KEYS = 100
 #: How many events an engine reads at once if it can choose.
 BATCH = 1000
@@ -42,29 +40,25 @@ LONG_AGO_MS = 1_700_000_000_000
 
 def main(arguments: Sequence[str] | None = None) -> int:
     """Run all experiments on each engine. Returns the exit code."""
-    parser = command.parser("comparison.stream", __doc__, command.NO_LIMITS)
-    parser.add_argument("--events", type=int, default=50_000, help="%(default)s by default")
-    parser.add_argument("--turns", type=int, default=3, help="to measure the speed, %(default)s by default")
-    parser.add_argument("--seed", type=int, default=1, help="of the events, %(default)s by default")
-    options = parser.parse_args(arguments)
-    if wrong := deviations(REQUIREMENTS):
-        print("\n".join(wrong), file=sys.stderr)
-        return 2
-    print(", ".join(f"{name} {value}" for name, value in describe_machine().items()))
-    print(f"events {options.events}, turns {options.turns}, seed {options.seed}\n")
+    return command.run("comparison.stream", __doc__, measure, arguments, events=50_000, turns=3, seed=1)
+
+
+def measure(events: int, turns: int, seed: int) -> Table:
+    """Measure each engine's speed, its lost events, and the differences between its replays."""
+    check_engines()
+    table = Table("stream", "stream engines in one process", {"events": events, "turns": turns, "seed": seed})
     for run in CONTESTANTS.values():
-        run(make_events(KEYS, options.seed, upcoming_ms()), BATCH)  # import the engine
-    speed = speeds(options.events, options.turns, options.seed)
-    titles = ["", "µs an event", "x plain loop", *(f"lost, {lead} s ahead" for lead in LEADS_S), "replays differ in"]
-    print("|", " | ".join(titles), "|\n|---" + "|---:" * (len(titles) - 1) + "|")
-    for name, run in CONTESTANTS.items():
-        lost = [lost_by_one(run, options.events, options.seed, lead) for lead in LEADS_S]
-        differing, total = differences(run, options.events // 5, options.seed)
-        figures = [f"{speed[name][0]:.2f}", f"{speed[name][1]:.1f}", *(f"{each:,}" for each in lost)]
-        print("|", " | ".join([name, *figures, f"{differing:,} of {total:,}"]), "|", flush=True)
-    ratio = percentile_ratio(options.events, options.turns, options.seed)
-    print(f"\np95 per minute, time of flocktime relative to Bytewax: {ratio:.2f}")
-    return 0
+        run(make_events(KEYS, seed, upcoming_ms()), BATCH)  # import the engine
+    for name, (event_us, relative) in speeds(events, turns, seed).items():
+        run = CONTESTANTS[name]
+        table.add(name, event_us, "us")
+        table.add("  relative to the plain loop", relative, "x")
+        for lead_s in LEADS_S:
+            table.add(f"  events lost if one is {lead_s} s ahead", lost_by_one(run, events, seed, lead_s))
+        differing, total = differences(run, events // 5, seed)
+        table.add("  results that differ between replays", 100 * differing / total, "%")
+    table.add("p95 per minute: flocktime relative to Bytewax", percentile_ratio(events, turns, seed), "x")
+    return table
 
 
 def upcoming_ms() -> int:
