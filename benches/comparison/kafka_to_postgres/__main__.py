@@ -81,9 +81,9 @@ def measure(*, engines: str, shapes: str, messages: int, turns: int, restarts: i
             for engine in running_engines:
                 _add_costs(table, f"{shape}: {engine}", costs[engine])
                 if restarts > 0 and engine != "loop":
-                    seconds = median(restart_seconds(servers, shape, engine) for _ in range(restarts))
-                    print(f"{shape}, restart: {engine} {seconds:.1f} s", file=sys.stderr)
-                    table.add("  restart", seconds, "s")
+                    restart_s = median(restart_seconds(servers, shape, engine) for _ in range(restarts))
+                    print(f"{shape}, restart: {engine} {restart_s:.1f} s", file=sys.stderr)
+                    table.add("  restart", restart_s, "s")
             table.remarks.append(f"{shape}: all engines have stored the same {len(backlog.expected):,} rows")
             if "flocktime" in costs:
                 _add_ratios(table, shape, costs)
