@@ -15,6 +15,8 @@ from importlib import import_module
 from pathlib import Path
 from typing import TYPE_CHECKING, NamedTuple
 
+from benches.publish.plan import published
+
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
@@ -84,11 +86,19 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _print(benchmarks: dict[str, Benchmark]) -> None:
     """Print what each benchmark measures, how long it takes, and what it needs."""
     wide = max(map(len, benchmarks))
-    for name, each in sorted(benchmarks.items()):
-        print(f"{name:{wide}}  {each.takes:>6}  {each.measures}")
-        if each.needs:
-            print(f"{'':{wide}}  {'':6}  needs {each.needs}")
-    print("\nRun one: python -m benches NAME --check. The exit code is 1 if it misses a limit.")
+    groups = {
+        "Published in the manual": ["publish", *sorted(published())],
+        "Regression checks": sorted(benchmarks.keys() - published() - {"publish"}),
+    }
+    for title, names in groups.items():
+        print(f"{title}:\n")
+        for name in names:
+            each = benchmarks[name]
+            print(f"{name:{wide}}  {each.takes:>6}  {each.measures}")
+            if each.needs:
+                print(f"{'':{wide}}  {'':6}  needs {each.needs}")
+        print()
+    print("Run one: python -m benches NAME --check. The exit code is 1 if it misses a limit.")
 
 
 if __name__ == "__main__":

@@ -1,4 +1,4 @@
-"""Write the generated pages, and build the site. A warning of Sphinx is an error."""
+"""Write the generated pages and the tables of the benchmarks, and build the site. A warning of Sphinx is an error."""
 
 import argparse
 import os
@@ -6,7 +6,7 @@ import sys
 
 os.environ["FLOCKTIME_PURE"] = "1"  # the classes of the pure-Python backend have the type annotations
 
-from tools.manual import reference
+from tools.manual import figures, reference
 
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m tools.manual", description=__doc__)
@@ -14,6 +14,8 @@ if __name__ == "__main__":
     options = parser.parse_args()
     for name, text in reference.pages().items():
         (reference.DOCS / name).write_text(text, encoding="utf-8")
+    for page in figures.PAGES:
+        figures.write(page)
     if not options.pages:
         from tools.manual import site
 

@@ -1,0 +1,103 @@
+"""Fills the tables of the benchmarks from the recorded runs. The sentences around them are handwritten.
+
+A document marks a generated block with ``<!-- figures: NAME -->`` and ``<!-- end -->``. ``NAME`` is a function in ``parts.py`` or
+``engines.py`` that yields the rows of a table, or ``run`` for the paragraph that names the version and the machine.
+"""
+
+from __future__ import annotations
+
+import re
+from collections.abc import Iterator
+from pathlib import Path
+from types import ModuleType
+from typing import NamedTuple
+
+from tools.manual.figures import engines, parts
+from tools.manual.figures.cells import Figure, markdown
+from tools.manual.figures.runs import ROOT, Run
+
+BLOCK = re.compile(r"<!-- figures: (?P<name>\w+) -->\n.*?<!-- end -->", re.DOTALL)
+#: A figure has *moved* if it is this much greater in one run than in another.
+MOVE = 0.2
+
+
+class Page(NamedTuple):
+    """The module with the tables of one run, and the documents that show them."""
+
+    tables: ModuleType
+    documents: tuple[str, ...]
+
+
+PAGES = {
+    "parts": Page(parts, ("docs/reference/benchmarks.md", "README.md")),
+    "engines": Page(engines, ("docs/reference/stream-engines.md",)),
+}
+
+
+class Move(NamedTuple):
+    """A published figure that differs between two runs."""
+
+    where: str
+    before: Figure
+    after: Figure
+
+    def __str__(self) -> str:
+        return f"{self.where}: {self.before.value:.4g} -> {self.after.value:.4g} {self.after.unit}".rstrip()
+
+
+def filled(page: str, run: Run) -> dict[Path, str]:
+    """Return the text of each document of a page, with the figures of ``run``."""
+
+    def block(found: re.Match[str]) -> str:
+        name = found["name"]
+        text = _paragraph(run) if name == "run" else markdown(getattr(PAGES[page].tables, name)(run))
+        return f"<!-- figures: {name} -->\n{text}\n\n<!-- end -->"
+
+    return {path: BLOCK.sub(block, text) for path, text in _documents(page).items()}
+
+
+def write(page: str) -> None:
+    """Fill the documents of a page from its recorded run."""
+    for path, text in filled(page, Run.load(page)).items():
+        path.write_text(text, encoding="utf-8")
+
+
+def moves(page: str, before: Run, after: Run) -> list[Move]:
+    """Return the published figures that have moved. A table is skipped if the earlier run did not measure all of it."""
+    found = []
+    for name in _table_names(page):
+        try:
+            earlier = list(_figures(page, name, before))
+        except KeyError:
+            continue
+        for (where, old), (_, new) in zip(earlier, _figures(page, name, after), strict=True):
+            if max(old.value, new.value) > (1 + MOVE) * min(old.value, new.value):
+                found.append(Move(where, old, new))
+    return found
+
+
+def _documents(page: str) -> dict[Path, str]:
+    return {ROOT / name: (ROOT / name).read_text(encoding="utf-8") for name in PAGES[page].documents}
+
+
+def _table_names(page: str) -> list[str]:
+    return [name for text in _documents(page).values() for name in BLOCK.findall(text) if name != "run"]
+
+
+def _figures(page: str, name: str, run: Run) -> Iterator[tuple[str, Figure]]:
+    """Yield the figures of a table, each with its table, row and column."""
+    titles, *body = getattr(PAGES[page].tables, name)(run)
+    for row in body:
+        label = ", ".join(cell for cell in row if isinstance(cell, str) and cell)
+        for title, cell in zip(titles, row, strict=True):
+            if isinstance(cell, Figure):
+                yield f"{name} | {label} | {title}", cell
+
+
+def _paragraph(run: Run) -> str:
+    machine = "a virtual machine" if run.shared("virtual") == "yes" else "a machine"
+    return (
+        f"All figures on this page are from one run of **flocktime {run.shared('flocktime')}**, on {run.date}.\n"
+        f"It used {machine} with {run.shared('cores')} cores ({run.processor}), {run.shared('system')}, "
+        f"and conda-forge's {run.python}."
+    )
