@@ -254,10 +254,17 @@ def test_a_real_offset_in_hours_stays(written: list[str]) -> None:
     assert found == [moment(f"2026-03-01 12:00:0{second}") for second in range(3)]
 
 
-@pytest.mark.parametrize("level", ["LOG", "INFO", "[7] LOG:"])
+@pytest.mark.parametrize("level", ["LOG", "INFO", "[7] LOG:", "CRITICAL", "NOTICE:", "info", "- INFO -"])
 def test_an_offset_before_a_level_always_counts(level: str) -> None:
     """A message begins after its level, so the offset stays, even if the line is hours after the lines before it."""
     found = times(recorded(log("2026-03-01 10:00:00 a", "2026-03-01 10:00:01 b", f"2026-03-01 09:00:00 -05 {level} c")))
+    assert found[-1] == moment("2026-03-01 14:00:00")
+
+
+@pytest.mark.parametrize("line", ["[2026-03-01 09:00:00 -05] c", "2026-03-01 09:00:00 -05\tc"])
+def test_an_offset_that_ends_its_field_always_counts(line: str) -> None:
+    """A bracket or a tab separates it from the message."""
+    found = times(recorded(log("2026-03-01 10:00:00 a", "2026-03-01 10:00:01 b", line)))
     assert found[-1] == moment("2026-03-01 14:00:00")
 
 
