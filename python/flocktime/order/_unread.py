@@ -6,18 +6,18 @@ second call. Other programs use the results of both calls. Both kinds must get e
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from typing import Any
 
 from flocktime.order.merge import Ordered
 
 
 class ReturnedIfUnread(list[Ordered]):
-    """A list that moves its events to ``unread`` if it is freed before anything has iterated over it or indexed it."""
+    """A list that passes its events to ``take_back`` if it is freed before anything has read them."""
 
-    def __init__(self, events: list[Ordered], unread: list[Ordered]) -> None:
+    def __init__(self, events: list[Ordered], take_back: Callable[[list[Ordered]], None]) -> None:
         super().__init__(events)
-        self._unread = unread
+        self._take_back = take_back
         self._is_read = False
 
     def __iter__(self) -> Iterator[Ordered]:
@@ -28,6 +28,24 @@ class ReturnedIfUnread(list[Ordered]):
         self._is_read = True
         return super().__getitem__(index)
 
+    # The next five methods would otherwise bypass the two above, or copy ``take_back``.
+
+    def __reversed__(self) -> Iterator[Ordered]:
+        return reversed(self[:])
+
+    def __add__(self, other: Any) -> Any:
+        return self[:] + other
+
+    def __radd__(self, other: Any) -> Any:
+        self._is_read = True
+        return NotImplemented  # With a result, ``stored += events`` would no longer extend ``stored`` in place.
+
+    def copy(self) -> list[Ordered]:
+        return [*self]
+
+    def __reduce__(self) -> tuple[Any, ...]:
+        return list, ([*self],)
+
     def __del__(self) -> None:
         if not self._is_read:
-            self._unread.extend(self)
+            self._take_back([*self])
