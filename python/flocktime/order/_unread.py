@@ -31,7 +31,8 @@ class ReturnedIfUnread(list[Ordered]):
     # The next five methods would otherwise bypass the two above, or copy ``take_back``.
 
     def __reversed__(self) -> Iterator[Ordered]:
-        return reversed(self[:])
+        self._is_read = True
+        return super().__reversed__()
 
     def __add__(self, other: Any) -> Any:
         return self[:] + other
