@@ -1,0 +1,27 @@
+# The steps that only a release needs. ./check sources this file, and provides its variables and helper functions.
+
+figures() {
+  say 'figures: the published benchmarks are of this version'
+  "$PYTHON" -m tools.release.check_figures | tee "$results/figures.txt"
+}
+
+# Pauses a thread before every line that threads share, on both backends.
+all_thread_switches() {
+  all_installed
+  run_pytest all_thread_switches "$bin/python" tests/thread_switches --campaign --numprocesses 2
+}
+
+# Fails the requests to Redis, PostgreSQL and Kafka in turn.
+all_requests() {
+  all_installed
+  run_pytest all_requests-redis "$bin/python" tests/redis_streams/sweep tests/tables/test_shared_transactions.py \
+    --campaign --numprocesses 4
+  install_kafka
+  KAFKA_JARS=$PWD/$home/kafka run_pytest all_requests-kafka "$bin/python" tests/kafka/sweep --campaign
+}
+
+# Fails each system call of host pages and flocks in turn. This needs root and strace.
+all_system_calls() {
+  all_installed
+  run_pytest all_system_calls "$bin/python" tests/system_calls --campaign --capture=no
+}
