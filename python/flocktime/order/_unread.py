@@ -28,7 +28,7 @@ class ReturnedIfUnread(list[Ordered]):
         self._is_read = True
         return super().__getitem__(index)
 
-    # The next five methods would otherwise bypass the two above, or copy ``take_back``.
+    # The next four methods of ``list`` read the events without calling ``__iter__`` or ``__getitem__``.
 
     def __reversed__(self) -> Iterator[Ordered]:
         self._is_read = True
@@ -45,6 +45,7 @@ class ReturnedIfUnread(list[Ordered]):
         return [*self]
 
     def __reduce__(self) -> tuple[Any, ...]:
+        """Copy and pickle as a plain list, because ``take_back`` refers to the whole merge."""
         return list, ([*self],)
 
     def __del__(self) -> None:
