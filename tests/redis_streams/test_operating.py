@@ -3,6 +3,7 @@
 import json
 import subprocess
 import threading
+from contextlib import nullcontext
 from types import SimpleNamespace
 
 import psycopg
@@ -28,6 +29,7 @@ from tests.tables.operating import (
     storing_asides,
 )
 from tests.tables.storage import DISCONNECT_OTHERS, FOLLOWED, through_pgbouncer
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
@@ -36,6 +38,7 @@ FUTURE = 4_102_444_800
 STREAM = fs.Stream(time="at", max_delay=2)
 MINUTES = STREAM.window(fs.Tumbling(60), by="key", lateness=300, late=fs.Every(3600)).agg(n=fs.count())
 SESSIONS = STREAM.window(fs.Session(100), by="key", lateness=300).agg(n=fs.count())
+SESSIONS_OF_COLLECTOR = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND usename = 'collector'"
 MONTHLY = (
     "window_end, window_start)\n);",
     """window_end, window_start)) PARTITION BY RANGE (window_start);
@@ -238,12 +241,43 @@ def test_an_aside_survives_a_failed_insert(client, database, follow):
     url = migrate(database)
     send(client, "a", 0)
     send(client, "a", 1, arrival=400)
-    with pytest.raises(psycopg.OperationalError), storing_asides(url) as store_aside:
-        database.sql(DISCONNECT_OTHERS)
+    database.sql("REVOKE INSERT ON asides FROM collector")
+    with pytest.raises(psycopg.errors.InsufficientPrivilege), storing_asides(url) as store_aside:
         follow(url, aside=store_aside)
+    database.sql("GRANT INSERT ON asides TO collector")
     with storing_asides(url) as store_aside:
         follow(url, aside=store_aside)
     assert database.sql("SELECT reason FROM asides") == [("late",)]
+
+
+def test_an_aside_is_stored_after_an_idle_session_timeout(database):
+    """The recipe replaces a connection that PostgreSQL has closed."""
+    url = migrate(database)
+    database.sql(f"ALTER DATABASE {database.connection.info.dbname} SET idle_session_timeout = 200")
+    with storing_asides(url) as store_aside:
+        until(lambda: not database.sql(SESSIONS_OF_COLLECTOR))
+        store_aside(fs.Aside("first", 0, "late"))
+    assert database.sql("SELECT reason FROM asides") == [("late",)]
+
+
+@pytest.mark.parametrize(("outage_s", "stored"), [(50, 1), (70, 0)])
+def test_an_aside_waits_a_minute_for_a_restart(database, outage_s, stored):
+    """The server ends the session and refuses new connections for a while, as in a restart. A longer outage raises its error."""
+    clock = SimpleNamespace(now_s=0, monotonic=lambda: clock.now_s)
+
+    def sleep(_seconds):
+        clock.now_s += 10
+        if clock.now_s > outage_s:
+            database.sql(f"GRANT CONNECT ON DATABASE {name} TO PUBLIC")
+
+    clock.sleep = sleep
+    name = database.connection.info.dbname
+    with storing_asides(migrate(database), time=clock) as store_aside:
+        database.sql(f"REVOKE CONNECT ON DATABASE {name} FROM PUBLIC")
+        database.sql(DISCONNECT_OTHERS)
+        with nullcontext() if stored else pytest.raises(psycopg.OperationalError):
+            store_aside(fs.Aside("first", 0, "late"))
+    assert database.sql("SELECT count(*) FROM asides") == [(stored,)]
 
 
 @pytest.mark.parametrize(("may_delete", "counts"), [(True, [2]), (False, [1, 2])])

@@ -29,8 +29,11 @@ def final_rows(database, *changes):
 
 
 @contextmanager
-def storing_asides(url):
-    """Yield the function ``store_aside``."""
+def storing_asides(url, **replaced):
+    """Yield the function ``store_aside``. ``replaced`` overrides global names of the recipe."""
     names = recipe(PAGE, "def store_aside", ('os.environ["DATABASE_URL"]', repr(url)))
-    with names["connection"]:
+    names.update(replaced)
+    try:
         yield names["store_aside"]
+    finally:
+        names["connection"].close()  # The recipe may have replaced its first connection.
