@@ -1,0 +1,99 @@
+"""Detects a connection that a firewall has dropped silently while it was idle.
+
+A call on such a connection waits for the client's ``socket_timeout``, which is usually as long as ``flush`` and an exit wait.
+A healthy connection must stay open, because a new connection may not be equivalent: the password may have changed, or the
+program may have called ``select``.
+"""
+
+from __future__ import annotations
+
+from collections.abc import Iterator
+from contextlib import contextmanager, nullcontext, suppress
+from typing import TYPE_CHECKING, Any, Final
+
+from flocktime.stream.redis._client import is_mock
+
+if TYPE_CHECKING:
+    from flocktime.stream.redis._client import Client
+
+#: How long a connection may be silent: once before it is compared with a new connection, and once afterwards.
+SILENCE_S: Final = 0.5
+
+
+def close_if_dropped(client: Client, stream: str) -> None:
+    """Test the connection that the next call for ``stream`` would use. If it was dropped, close it, so that the call reconnects.
+
+    Raises the client's error if the client has no open connection, and cannot open one.
+    """
+    import redis
+
+    if is_mock(client):
+        return
+    if isinstance(client, redis.RedisCluster):
+        node = client.get_node_from_key(stream)  # type: ignore[no-untyped-call]
+        _test(client.get_redis_connection(node))
+    elif isinstance(client, redis.Redis):
+        _test(client)
+
+
+def _test(client: Any) -> None:
+    from redis import RedisError
+
+    pool = client.connection_pool
+    # Both waits together must not take longer than the timeout that they avoid.
+    silence_s = SILENCE_S
+    if timeout_s := pool.connection_kwargs.get("socket_timeout"):
+        silence_s = min(SILENCE_S, timeout_s / 2)
+
+    # An error needs no handling. Either it is a reply, such as a missing permission, or redis-py has closed the connection.
+    with _next_connection(client) as connection, suppress(RedisError):
+        # The client's own health check would wait for the whole timeout.
+        connection.send_command("PING", check_health=False)
+        is_alive = False
+        try:
+            is_alive = connection.can_read(silence_s)
+            if not is_alive:
+                _wait_for_server(pool)
+                is_alive = connection.can_read(silence_s)
+        finally:
+            # Even after an error, the next command must not receive the reply to this PING.
+            if is_alive:
+                connection.read_response(disconnect_on_error=True)
+            else:
+                connection.disconnect()
+
+
+def _wait_for_server(pool: Any) -> None:
+    """Wait until a new connection receives a reply or fails. A busy or distant server answers the older connection first."""
+    from redis import RedisError
+
+    # To connect, a Sentinel client asks its first Sentinel for the address, over a connection that was idle too.
+    if manager := getattr(pool, "sentinel_manager", None):
+        with suppress(RedisError):  # The client then asks the other Sentinels.
+            _test(manager.sentinels[0])
+    connection = pool.connection_class(**pool.connection_kwargs)
+    try:
+        with suppress(RedisError):
+            connection.connect()
+            connection.send_command("PING", check_health=False)
+            connection.read_response()
+    finally:
+        connection.disconnect()
+
+
+@contextmanager
+def _next_connection(client: Any) -> Iterator[Any]:
+    """Borrow the connection that the next call would use. A pool hands out its most recently released connection first."""
+    import redis
+
+    if client.connection is not None:  # The client has ``single_connection_client=True``.
+        with getattr(client, "single_connection_lock", nullcontext()):  # Older versions have no lock.
+            yield client.connection
+        return
+    pool = client.connection_pool
+    # The name of the command is required before version 5.3, and deprecated since then.
+    connection = pool.get_connection("PING") if redis.VERSION < (5, 3) else pool.get_connection()
+    try:
+        yield connection
+    finally:
+        pool.release(connection)

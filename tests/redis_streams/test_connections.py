@@ -1,0 +1,197 @@
+"""Connections that a firewall drops silently, and uploads that outlast the client's timeout."""
+
+import asyncio
+import threading
+from contextlib import aclosing
+
+import pytest
+import redis
+import redis.asyncio
+
+import flocktime.stream as fs
+from flocktime import Clock
+from flocktime.stream.redis import Writer, results_async
+from tests.addresses import free_port
+from tests.distance import DelayingProxy
+from tests.redis_streams.collecting import PATIENCE_S, calls, fill, set_constants
+from tests.redis_streams.server import Sentinel, connect
+from tests.waiting import until
+
+#: ``flush`` gives up long before this timeout, so a test fails if the writer waits for it.
+PATIENT = {"socket_timeout": 3600}
+TEXTS = fs.Stream().window(fs.Session(86_400)).agg(texts=fs.collect("text"))
+
+
+@pytest.fixture
+def link(server):
+    with DelayingProxy(server.port) as proxy:
+        yield proxy
+
+
+@pytest.fixture
+def idle(server, monkeypatch):
+    """Each batch counts as following an idle period."""
+    set_constants(monkeypatch.setattr, IDLE_S=0, SILENCE_S=0.02, CHECK_S=3600)
+
+
+def url_of(link):
+    return f"redis://127.0.0.1:{link.port}"
+
+
+def deliver(writer):
+    writer.push({})
+    writer.flush(PATIENCE_S)
+
+
+def deliver_around_a_drop(client, *links):
+    writer = Writer(client, "events", clock=Clock())
+    deliver(writer)
+    for link in links:
+        link.drop_silently()
+    deliver(writer)
+
+
+@pytest.mark.parametrize(
+    "options",
+    [{}, {"protocol": 2}, {"protocol": 3}, {"single_connection_client": True}],
+    ids=str,
+)
+def test_an_idle_writer_replaces_a_dropped_connection(client, link, idle, caplog, options):
+    """The event is stored once, without a timeout or a warning."""
+    deliver_around_a_drop(connect(url_of(link), **PATIENT, **options), link)
+    assert client.xlen("events") == 2
+    assert not caplog.messages
+
+
+def test_the_health_check_of_the_client_does_not_delay_the_event(client, link, idle):
+    """That check is due after an idle period, and would wait for the whole timeout."""
+    shared = connect(url_of(link), health_check_interval=3600, **PATIENT)
+    with shared.client() as borrower:
+        borrower.connection.next_health_check = -1
+    link.drop_silently()
+    deliver(Writer(shared, "events", clock=Clock()))
+    assert client.xlen("events") == 1
+
+
+@pytest.mark.parametrize("kind", [redis.ConnectionPool, redis.BlockingConnectionPool])
+def test_the_first_event_passes_several_dropped_connections(client, link, monkeypatch, kind):
+    """The program has filled the pool long before its first push."""
+    set_constants(monkeypatch.setattr, SILENCE_S=0.02)
+    shared = redis.Redis(connection_pool=kind.from_url(url_of(link), max_connections=5, **PATIENT))
+    for borrower in [shared.client() for _ in range(5)]:
+        borrower.close()
+    link.drop_silently()
+    writer = Writer(shared, "events", clock=Clock())
+    deliver(writer)
+    deliver(writer)
+    assert client.xlen("events") == 2
+
+
+def test_a_dropped_connection_does_not_block_the_check_for_lost_batches(client, link, idle, monkeypatch):
+    """A process that resumes after a suspension can run that check before its next batch."""
+    set_constants(monkeypatch.setattr, CHECK_S=0.02)
+    writer = Writer(connect(url_of(link), **PATIENT), "events", clock=Clock())
+    deliver(writer)
+    is_dropped = threading.Event()
+
+    def drop_before_the_next_check(*_):
+        if not is_dropped.is_set():
+            link.drop_silently()
+            is_dropped.set()
+        return True
+
+    monkeypatch.setattr("flocktime.stream.redis._sender.allows_idle_calls", drop_before_the_next_check)
+    assert is_dropped.wait(PATIENCE_S)
+    until(lambda: link.connections > 1)
+    deliver(writer)
+    assert client.xlen("events") == 2
+
+
+def test_connections_to_the_primary_and_to_a_sentinel_are_replaced(client, link, idle):
+    """To reconnect, the client must first ask the Sentinel."""
+    with Sentinel(link) as sentinel, DelayingProxy(sentinel.port) as link_to_sentinel:
+        sentinels = redis.Sentinel([("127.0.0.1", link_to_sentinel.port)], **PATIENT)
+        deliver_around_a_drop(sentinels.master_for("shop"), link, link_to_sentinel)
+    assert client.xlen("events") == 2
+
+
+def test_a_connection_to_a_node_of_a_cluster_is_replaced(start_server, idle):
+    """The writer tests the connection to the node that has its stream."""
+    node = start_server("--cluster-enabled", "yes", "--cluster-port", free_port())
+    node.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16_383)
+    until(lambda: node.client.cluster("INFO")["cluster_state"] == "ok")
+    with DelayingProxy(node.port) as link:
+        address = "127.0.0.1", link.port
+        with redis.RedisCluster(*address, address_remap=lambda _: address, **PATIENT) as cluster:
+            deliver_around_a_drop(cluster, link)
+    assert node.client.xlen("events") == 2
+
+
+@pytest.mark.parametrize("condition", ["near", "distant", "busy", "no permission", "new password"])
+def test_an_idle_writer_keeps_a_healthy_connection(client, link, idle, monkeypatch, condition):
+    """The program's connection stays open, and receives no stray reply, even if the answer to ``PING`` is slow or an error."""
+    set_constants(monkeypatch.setattr, SILENCE_S=0.1)
+    client.execute_command("ACL", "SETUSER", "shop", "on", ">first", "~*", "+@all")
+    shared = connect(url_of(link), username="shop", password="first", **PATIENT)
+    connection_id = shared.client_id()
+    if condition == "distant":
+        link.rtt_s = 0.25
+    elif condition == "busy":
+        client.client_pause(500)
+    elif condition == "no permission":
+        client.execute_command("ACL", "SETUSER", "shop", "-ping")
+    elif condition == "new password":
+        client.execute_command("ACL", "SETUSER", "shop", "resetpass", ">second")
+    deliver(Writer(shared, "events", clock=Clock()))
+    link.rtt_s = 0
+    assert shared.client_id() == connection_id
+
+
+def test_a_busy_writer_tests_its_connection_only_once(server, client, monkeypatch):
+    """Further batches cost no additional round trip."""
+    set_constants(monkeypatch.setattr, IDLE_S=3600, SILENCE_S=3600)
+    writer = Writer(connect(server.url, **PATIENT), "events", clock=Clock())
+    for _ in range(3):
+        deliver(writer)
+    assert calls(client, "ping") == 1
+
+
+@pytest.fixture
+def slow_link(server, client):
+    """The checkpoint of ``TEXTS`` has 0.5 MB, so it needs 5 s on this link."""
+    fill(client, 1, text="x" * 500_000)
+    with DelayingProxy(server.port, upload_bytes_per_s=100_000) as proxy:
+        yield proxy
+        proxy.drop_silently()  # Do not wait for the rest of the upload.
+
+
+def is_explained(caplog):
+    return "A checkpoint of 0.5 MB must reach Redis within the client's socket_timeout" in caplog.text
+
+
+def test_a_slow_upload_is_explained(slow_link, collect, caplog):
+    """The warning contains the checkpoint's size, and the option to change."""
+    collector = collect(TEXTS, client=connect(url_of(slow_link), socket_timeout=1))
+    collector.until(lambda: is_explained(caplog))
+    slow_link.upload_bytes_per_s = None
+    collector.stop()
+
+
+def test_a_slow_upload_is_explained_with_asyncio(slow_link, caplog):
+    """The asyncio client causes the same warning."""
+
+    async def stop_when_explained(stop):
+        while not is_explained(caplog):
+            await asyncio.sleep(0.01)
+        slow_link.upload_bytes_per_s = None
+        stop.set()
+
+    async def run():
+        stop = asyncio.Event()
+        far = redis.asyncio.Redis.from_url(url_of(slow_link), socket_timeout=1)
+        panes = results_async(TEXTS, far, "events", name="test", retention=None, stop=stop)
+        async with asyncio.timeout(PATIENCE_S), far, aclosing(panes), asyncio.TaskGroup() as tasks:
+            tasks.create_task(stop_when_explained(stop))
+            assert [pane async for pane in panes] == []
+
+    asyncio.run(run())
