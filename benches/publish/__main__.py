@@ -3,7 +3,7 @@
 The command installs its interpreters and packages into ``.check/publish``, runs the jobs of ``plan.py``, and fills the tables of
 the pages and the README. It then lists the figures that differ from the previous records. Run it on an idle machine.
 
-Takes 25 min. Needs Linux, root, micromamba, Rust, PostgreSQL, redis-server, Java 17 and Maven.
+Takes 30 min. Needs Linux, root, micromamba, Rust, PostgreSQL, redis-server, Java 17 and Maven.
 """
 
 from __future__ import annotations
@@ -49,7 +49,9 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _parser() -> argparse.ArgumentParser:
     """This is not ``command.parser``, because that module needs flocktime to be installed."""
     parser = argparse.ArgumentParser(prog="python -m benches publish", description=__doc__.partition("\n")[0])
-    parser.add_argument("page", nargs="?", choices=PAGES, help="measure only this page")
+    parser.add_argument(
+        "page", nargs="?", choices=PAGES, help="measure only this page, or only the section on distance"
+    )
     parser.add_argument("--check", action="store_true", help="exit with 1 if a figure has moved since the previous run")
     return parser
 
@@ -58,7 +60,7 @@ def _install(page: str) -> None:
     for environment in sorted({job.environment for job in PAGES[page].values()}):
         _say(f"install: Python {environment.name} and this tree")
         environments.install(environment)
-    if page == "engines":
+    if page in ("distance", "engines"):
         _say("install: Apache Kafka")
         environments.install_kafka()
 

@@ -17,11 +17,10 @@ __all__ = ["PublishError", "check_machine", "install", "install_kafka", "output_
 ROOT = Path(__file__).parents[2]
 HOME = ROOT / ".check/publish"
 KAFKA_JARS = ROOT / ".check/kafka"
+REDIS_PROGRAMS = {"redis-server": "apt-get install redis-server"}
+KAFKA_PROGRAMS = {"java": "apt-get install default-jre-headless", "mvn": "apt-get install maven"}
 #: The programs that each page needs, with their source.
-PROGRAMS = {
-    "parts": {"redis-server": "apt-get install redis-server"},
-    "engines": {"java": "apt-get install default-jre-headless", "mvn": "apt-get install maven"},
-}
+PROGRAMS = {"parts": REDIS_PROGRAMS, "distance": REDIS_PROGRAMS | KAFKA_PROGRAMS, "engines": KAFKA_PROGRAMS}
 COMMON_PROGRAMS = {
     "cargo": "https://rustup.rs",
     "cc": "apt-get install build-essential",
@@ -43,7 +42,7 @@ def check_machine(page: str) -> None:
     if missing:
         raise PublishError(f"install these programs first: {', '.join(missing)}")
     if page == "engines" and os.geteuid() != 0:
-        raise PublishError("the page 'engines' needs root for a network namespace: run as root, or name only 'parts'")
+        raise PublishError("the page 'engines' needs root for a network namespace: run as root, or name another page")
 
 
 def install(environment: Environment) -> None:

@@ -57,6 +57,10 @@ PAGES = {
         "relay": Job(GIL, "benches flock relay --settle 30 --seconds 30"),
         "headers": Job(GIL, "benches flock headers --settle 30 --seconds 30"),
     },
+    "distance": {
+        "distance": Job(GIL, "benches distance"),
+        "at rest": Job(GIL, "benches at_rest"),
+    },
     "engines": {
         "windows": Job(ENGINES, "benches comparison.stream"),
         "nexmark": Job(ENGINES, "benches comparison.nexmark --turns 5"),

@@ -1,4 +1,4 @@
-"""The tables of the benchmarks come from their records, and each page has one version, one machine and one run."""
+"""The tables of the benchmarks come from their records, and each table belongs to a run with one version and one machine."""
 
 from __future__ import annotations
 
@@ -26,7 +26,7 @@ def test_the_tables_match_the_records(page):
     assert not stale, "run: PYTHONPATH=python python -m tools.manual --pages"
 
 
-@each_page
+@pytest.mark.parametrize("page", ["parts", "engines"])
 def test_a_page_has_one_version_and_one_processor(page):
     """Its first paragraph names both, and none of its tables is handwritten."""
     run = Run.load(page)
@@ -35,6 +35,18 @@ def test_a_page_has_one_version_and_one_processor(page):
     assert f"flocktime {run.shared('flocktime')}" in first_paragraph
     assert run.processor in first_paragraph
     assert "\n|" not in figures.BLOCK.sub("", text)
+
+
+def test_the_section_on_distance_names_its_own_run():
+    """Its figures can be published without the rest of the page, so it has its own version and processor."""
+    run = Run.load("distance")
+    for record in run.records.values():
+        record["machine"] |= {"flocktime": "99.0.0", "processor": "Abacus"}
+    [text] = figures.filled("distance", run).values()
+    other_sections, section = text.split("## What if the server is far away?")
+    for fact in ("flocktime 99.0.0", "Abacus"):
+        assert fact in section
+        assert fact not in other_sections
 
 
 @pytest.mark.parametrize("fact", ["flocktime", "processor"])

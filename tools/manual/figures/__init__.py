@@ -2,6 +2,9 @@
 
 A document marks a generated block with ``<!-- figures: NAME -->`` and ``<!-- end -->``. ``NAME`` is a function in ``parts.py`` or
 ``engines.py`` that yields the rows of a table, or ``run`` for the paragraph that names the version and the machine.
+
+The figures of ``distance.py`` share a document with those of ``parts.py``, but have their own run. Their blocks begin with
+``<!-- distance figures: NAME -->``.
 """
 
 from __future__ import annotations
@@ -12,25 +15,35 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
-from tools.manual.figures import engines, parts
+from tools.manual.figures import distance, engines, parts
 from tools.manual.figures.cells import Figure, markdown
 from tools.manual.figures.runs import ROOT, Run
 
-BLOCK = re.compile(r"<!-- figures: (?P<name>\w+) -->\n.*?<!-- end -->", re.DOTALL)
+BLOCK = re.compile(r"<!-- (?P<marker>(?:distance )?figures): (?P<name>\w+) -->\n.*?<!-- end -->", re.DOTALL)
 #: A figure has *moved* if it is this much greater in one run than in another.
 MOVE = 0.2
 
 
 class Page(NamedTuple):
-    """The module with the tables of one run, and the documents that show them."""
+    """The module with the tables of one run, and the documents that show them.
+
+    Attributes:
+        scope: the subject of the sentence that names the run.
+        marker: the words that begin each of its blocks.
+    """
 
     tables: ModuleType
     documents: tuple[str, ...]
+    scope: str
+    marker: str = "figures"
 
 
 PAGES = {
-    "parts": Page(parts, ("docs/reference/benchmarks.md", "README.md")),
-    "engines": Page(engines, ("docs/reference/stream-engines.md",)),
+    "parts": Page(
+        parts, ("docs/reference/benchmarks.md", "README.md"), "Unless a section names another run, all figures"
+    ),
+    "distance": Page(distance, ("docs/reference/benchmarks.md",), "The figures in this section", "distance figures"),
+    "engines": Page(engines, ("docs/reference/stream-engines.md",), "All figures on this page"),
 }
 
 
@@ -48,10 +61,14 @@ class Move(NamedTuple):
 def filled(page: str, run: Run) -> dict[Path, str]:
     """Return the text of each document of a page, with the figures of ``run``."""
 
+    tables, _, scope, marker = PAGES[page]
+
     def block(found: re.Match[str]) -> str:
+        if found["marker"] != marker:
+            return found[0]
         name = found["name"]
-        text = _paragraph(run) if name == "run" else markdown(getattr(PAGES[page].tables, name)(run))
-        return f"<!-- figures: {name} -->\n{text}\n\n<!-- end -->"
+        text = _paragraph(scope, run) if name == "run" else markdown(getattr(tables, name)(run))
+        return f"<!-- {marker}: {name} -->\n{text}\n\n<!-- end -->"
 
     return {path: BLOCK.sub(block, text) for path, text in _documents(page).items()}
 
@@ -81,7 +98,8 @@ def _documents(page: str) -> dict[Path, str]:
 
 
 def _table_names(page: str) -> list[str]:
-    return [name for text in _documents(page).values() for name in BLOCK.findall(text) if name != "run"]
+    blocks = [block for text in _documents(page).values() for block in BLOCK.findall(text)]
+    return [name for marker, name in blocks if marker == PAGES[page].marker and name != "run"]
 
 
 def _figures(page: str, name: str, run: Run) -> Iterator[tuple[str, Figure]]:
@@ -94,10 +112,10 @@ def _figures(page: str, name: str, run: Run) -> Iterator[tuple[str, Figure]]:
                 yield f"{name} | {label} | {title}", cell
 
 
-def _paragraph(run: Run) -> str:
+def _paragraph(scope: str, run: Run) -> str:
     machine = "a virtual machine" if run.shared("virtual") == "yes" else "a machine"
     return (
-        f"All figures on this page are from one run of **flocktime {run.shared('flocktime')}**, on {run.date}.\n"
+        f"{scope} are from one run of **flocktime {run.shared('flocktime')}**, on {run.date}.\n"
         f"It used {machine} with {run.shared('cores')} cores ({run.processor}), {run.shared('system')}, "
         f"and conda-forge's {run.python}."
     )

@@ -1,0 +1,34 @@
+"""The tables of ``docs/reference/benchmarks.md`` about distant servers, and about the CPU time at rest."""
+
+from __future__ import annotations
+
+from tools.manual.figures.cells import Figure, Rows, rough
+from tools.manual.figures.runs import Run
+
+ROUND_TRIPS_MS = 0, 30, 100
+SUBJECTS = {
+    "Redis Writer": "Redis `Writer`",
+    "follow from Redis": "`follow` from Redis",
+    "follow from Kafka": "`follow` from Kafka",
+}
+
+
+def backlog(run: Run) -> Rows:
+    yield "Rows per second from a backlog", *(f"Round trip of {ms} ms" for ms in ROUND_TRIPS_MS)
+    for subject, label in SUBJECTS.items():
+        rates = {ms: run["distance"][f"{subject} at {ms} ms / backlog"] for ms in ROUND_TRIPS_MS}
+        # Without a delay, the rate depends on the processor.
+        yield label, *(Figure(rate, is_rough=ms == 0) for ms, rate in rates.items())
+
+
+def live(run: Run) -> Rows:
+    yield "Median delay at 250 rows per second", *(f"Round trip of {ms} ms" for ms in ROUND_TRIPS_MS)
+    for subject, label in SUBJECTS.items():
+        delays = [run["distance"][f"{subject} at {ms} ms / live, median delay"] for ms in ROUND_TRIPS_MS]
+        yield label, *(rough(delay, "ms") for delay in delays)
+
+
+def at_rest(run: Run) -> Rows:
+    yield "Without events", "CPU time per second"
+    for subject, label in {"in_order": "`in_order` with three buffers", **SUBJECTS}.items():
+        yield label, rough(run["at rest"][f"{subject} at 0 ms"], "µs")
