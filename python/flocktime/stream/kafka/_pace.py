@@ -2,20 +2,41 @@
 
 from __future__ import annotations
 
-from typing import Final
+import math
+from typing import Final, NamedTuple
 
 #: The number of items in the first step, and the most items in any step.
 FIRST: Final = 32
 MOST: Final = 10_000
-#: The initial time budget of a step. It is short, so that a stop is noticed soon. ``Pace.took`` can raise the budget.
+#: The smallest time budget of a step. It is short, so that a stop is noticed soon.
 BUDGET_S: Final = 0.5
+#: A probe moves the budget into this range, in multiples of the overhead. A full step takes about half of the budget, so the
+#: overhead is then between 25 % and 7 % of a step. The range is wide, because the overhead of a real sink varies.
+LEAST_OVERHEADS: Final = 8
+MOST_OVERHEADS: Final = 30
+#: The steps between two probes take at least this many overheads, and at least this many seconds. So probes cost at most 5 %.
+PROBE_AFTER_OVERHEADS: Final = 20
+PROBE_AFTER_S: Final = 10.0
+#: A probe does not notice rare stalls, and short steps would suffer more of them. So if one of this many steps is too slow
+#: after a probe has lowered the budget, the budget rises again.
+TRIAL_STEPS: Final = 200
+
+
+class Step(NamedTuple):
+    seconds: float
+    items: int
 
 
 class Pace:
-    """Chooses the number of items of each step from the durations of the earlier steps.
+    """Chooses the number of items of each step, so that a full step takes about half of a time budget.
+
+    Each step has an *overhead* that does not depend on its items, such as the round trips to a distant database. Smaller steps
+    only pay that overhead more often, so the budget must grow with the overhead. A single duration does not show whether the
+    items or the overhead took the time. So ``Pace`` sometimes asks for a tiny step (a *probe*), and compares it with the step
+    before.
 
     Args:
-        limit_s: The longest time that a step may take.
+        limit_s: The largest budget.
 
     Attributes:
         size: The number of items for the next step.
@@ -25,15 +46,83 @@ class Pace:
         self.size = FIRST
         self._limit_s = limit_s
         self._budget_s = min(BUDGET_S, limit_s)
+        self._overhead_s = 0.0
         self._has_shrunk = False
+        #: How many of the ``TRIAL_STEPS`` are left.
+        self._trial_steps = 0
+        self._until_probe_s = 0.0
+        #: If the next step is a probe, this is the step before it.
+        self._before_probe: Step | None = None
+        self._size_after_probe = FIRST
 
     def took(self, seconds: float, items: int) -> None:
-        """Record the duration of a step, and adjust ``size`` so that a full step takes about half of the time budget."""
-        if self._has_shrunk and seconds > self._budget_s:
-            # The step was too slow even after shrinking, so its cost is mostly a fixed overhead per call. Raise the budget,
-            # because even smaller steps would only pay that overhead more often.
-            self._budget_s = min(4 * seconds, self._limit_s)
-        self._has_shrunk = seconds > self._budget_s
-        if self._has_shrunk or (items >= self.size and 2 * seconds < self._budget_s):
-            fitting = items * self._budget_s / 2 / max(seconds, 1e-6)
-            self.size = max(1, min(round(fitting), MOST))
+        """Record the duration of a step, and adjust ``size``."""
+        step = Step(max(seconds, 1e-6), items)
+        self._until_probe_s -= seconds
+        if self._before_probe is not None:
+            self._after_probe(self._before_probe, step)
+        elif seconds > self._budget_s:
+            self._after_slow_step(step)
+        else:
+            self._after_timely_step(step)
+
+    def _after_timely_step(self, step: Step) -> None:
+        self._has_shrunk = False
+        self._trial_steps = max(self._trial_steps - 1, 0)
+        is_full = step.items >= self.size
+        if is_full and 2 * step.seconds < self._budget_s:
+            self._fit(step)
+        if is_full and math.isclose(step.seconds, self._overhead_s, rel_tol=0.03):
+            # The items cost almost nothing, so the step can grow even if the limit leaves no room for a larger budget.
+            self.size = max(self.size, min(2 * step.items, MOST))
+        may_be_too_small = is_full and step.seconds > BUDGET_S / 4
+        may_be_too_large = step.seconds > BUDGET_S
+        if self._until_probe_s <= 0 and (may_be_too_small or may_be_too_large):
+            self._before_probe = step
+            self._size_after_probe = self.size
+            self.size = 2 if step.items == 1 else 1
+
+    def _after_slow_step(self, step: Step) -> None:
+        if self._has_shrunk or self._trial_steps:
+            # Shrinking has not helped, so the step's cost is mostly overhead.
+            self._set_budget(4 * step.seconds)
+        if self._trial_steps:
+            self._postpone_probe(step.seconds)  # The next probe would be just as wrong.
+            self._trial_steps = 0
+        self._has_shrunk = True
+        self._fit(step)
+
+    def _after_probe(self, before: Step, probe: Step) -> None:
+        self._before_probe = None
+        self.size = self._size_after_probe
+        self._overhead_s = _overhead(before, probe)
+        self._postpone_probe(self._overhead_s)
+        former_s = self._budget_s
+        # Stay below the limit, so that a stall in a longer step is not more likely to exceed the poll interval.
+        least_s = min(LEAST_OVERHEADS * self._overhead_s, 0.75 * self._limit_s)
+        most_s = MOST_OVERHEADS * self._overhead_s
+        self._set_budget(min(max(former_s, least_s), most_s))
+        if self._budget_s < former_s:
+            self._trial_steps = TRIAL_STEPS
+        if self._budget_s != former_s:
+            self._fit(before)
+
+    def _fit(self, step: Step) -> None:
+        """Choose the size at which this step would have taken half of the budget, if it had no overhead."""
+        fitting = step.items * self._budget_s / 2 / step.seconds
+        self.size = max(1, min(round(fitting), MOST))
+
+    def _set_budget(self, seconds: float) -> None:
+        self._budget_s = min(max(seconds, BUDGET_S), self._limit_s)
+
+    def _postpone_probe(self, overhead_s: float) -> None:
+        self._until_probe_s = max(PROBE_AFTER_OVERHEADS * overhead_s, PROBE_AFTER_S)
+
+
+def _overhead(one: Step, other: Step) -> float:
+    """Estimate how long a step without items would take."""
+    small, large = sorted([one, other], key=lambda step: step.items)
+    if large.seconds <= small.seconds or large.items == small.items:
+        return large.seconds
+    per_item_s = (large.seconds - small.seconds) / (large.items - small.items)
+    return max(small.seconds - per_item_s * small.items, 0.0)
