@@ -1,7 +1,11 @@
 """What an idle partition computes for the windows that are due or have closed."""
 
+from types import SimpleNamespace
+
 import flocktime.stream as fs
 from flocktime.stream._open_windows import aligned
+from flocktime.stream.kafka import _reader
+from tests.stream.kafka_cluster import START_MS, Cluster
 from tests.stream.kafka_messages import partition, reading
 
 STREAM = fs.Stream(time="at", unit="ms", max_delay=1)
@@ -29,3 +33,16 @@ def test_a_pause_skips_an_empty_window_between_open_windows():
     windows = partition(stream.window(fs.Tumbling(10), by="key").agg(n=fs.count()))
     assert windows.feed([reading(0, 5), reading(1, 25)]) == []
     assert [(pane.end, pane.value["n"]) for pane in windows.silent(200_000)] == [(10_000, 1), (30_000, 1)]
+
+
+def test_an_idle_partition_scans_its_windows_only_if_one_is_due(monkeypatch):
+    """A one-day window that slides each minute has many slices, and an idle partition polls several times per second."""
+    query = fs.Stream(time="at", unit="ms", max_delay=1).window(fs.Sliding(86_400, 60), by="key").agg(n=fs.count())
+    cluster = Cluster(monkeypatch)
+    monkeypatch.setattr(_reader, "time", SimpleNamespace(time=lambda: START_MS / 1000 + cluster.now))
+    cluster.send(0, key="a")
+    scans = []
+    monkeypatch.setattr(aligned, "sorted", lambda slices: scans.append(cluster.now) or sorted(slices), raising=False)
+    panes = [pane for _, step in cluster.results(query, 150) for pane in step]
+    assert [(pane.kind, pane.end - START_MS) for pane in panes] == [("early", 60_000), ("early", 120_000)]
+    assert 2 <= len(scans) <= 3
