@@ -1,0 +1,104 @@
+"""``follow`` with a distant PostgreSQL. The tests count round trips and bytes, and all time is simulated."""
+
+from random import Random
+from types import SimpleNamespace
+
+import pytest
+
+import flocktime.stream as fs
+from flocktime.stream._table.postgresql import FROZEN_S, PIECE_BYTES
+from flocktime.stream._table.progress import StoredCheckpoint
+from flocktime.stream.kafka import _reader
+from tests.distance import DelayingProxy
+from tests.stream.kafka_cluster import START_MS, Cluster
+from tests.tables.claiming import Claimed, transactions_on
+from tests.tables.storage import pane
+
+psycopg = pytest.importorskip("psycopg")
+
+pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
+
+COUNTS = fs.Stream(time="at", unit="ms", max_delay=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())
+
+
+@pytest.fixture
+def proxy(database, postgres):
+    with DelayingProxy(f"{postgres}/.s.PGSQL.5432") as proxy:
+        proxy.url = f"postgresql://postgres@127.0.0.1:{proxy.port}/tables?sslmode=disable&gssencmode=disable"
+        yield proxy
+
+
+def cluster_with_backlog(monkeypatch, partitions, keys, windows):
+    """Return a fake cluster, in which each partition has its own keys, and a message that closes these windows."""
+    cluster = Cluster(monkeypatch, partitions)
+    monkeypatch.setattr(_reader, "time", SimpleNamespace(time=lambda: START_MS / 1000 + cluster.now))
+    for partition in range(partitions):
+        for window in range(windows):
+            for key in range(keys):
+                cluster.send(10 * window + 5, partition, key=f"{partition}-{key}")
+        cluster.send(10 * windows + 5, partition, key=f"{partition}-0")
+    return cluster
+
+
+@pytest.mark.parametrize(("partitions", "keys", "windows"), [(12, 250, 10), (1, 30_000, 1)])
+def test_each_round_trip_carries_many_rows(database, proxy, monkeypatch, partitions, keys, windows):
+    """Each round trip takes 100 ms. 30,000 rows need few of them, even if each row has its own key."""
+    cluster = cluster_with_backlog(monkeypatch, partitions, keys, windows)
+
+    def take_100_ms():
+        cluster.now += 0.1
+
+    proxy.on_round_trip = take_100_ms
+    with fs.Table(proxy.url, "results") as table:
+        table.follow(cluster.results(COUNTS, 6))
+    assert database.sql("SELECT count(*) FROM results WHERE kind = 'on-time'") == [(30_000,)]
+    assert proxy.round_trips <= 60
+
+
+def test_a_commit_of_new_rows_needs_two_round_trips(database, proxy):
+    """The first round trip takes the locks and reads the tokens, and the second stores the rows."""
+    with fs.Table(proxy.url, "results", run="test") as table:
+        claimed = Claimed(table)
+        for key in range(400):
+            claimed.add(pane(key))
+        before = proxy.round_trips
+        claimed.commit()
+        assert proxy.round_trips - before == 2
+    assert len(database.keys()) == 400
+
+
+def test_the_first_follow_after_a_loop_shares_its_transactions(database, proxy, monkeypatch):
+    """It copies the group's offsets of 400 partitions during a rebalance."""
+    cluster = cluster_with_backlog(monkeypatch, partitions=400, keys=1, windows=1)
+    list(cluster.results(COUNTS, 5))
+    round_trips = []
+    cluster.at_poll = lambda: round_trips.append(proxy.round_trips)
+    with fs.Table(proxy.url, "results") as table:
+        table.follow(cluster.results(COUNTS, 1))
+    assert database.sql("SELECT count(*) FROM flocktime_checkpoints") == [(400,)]
+    assert round_trips[1] <= 150
+
+
+@pytest.mark.parametrize("size", [PIECE_BYTES, PIECE_BYTES + 1, 2 * PIECE_BYTES, 5_600_000])
+def test_a_large_checkpoint_fits_a_slow_link(proxy, size):
+    """At 2 Mbit/s, each request arrives long before PostgreSQL takes the collector for frozen. The state is unchanged."""
+    with fs.Table(proxy.url, "results", run="test") as table:
+        # The second checkpoint must not contain any piece of the first.
+        for checkpoint in (
+            StoredCheckpoint({}, bytes(2 * size)),
+            StoredCheckpoint({"at": 7}, Random(size).randbytes(size)),
+        ):
+            Claimed(table).commit(checkpoint)
+            assert transactions_on(table).claim([0])[0].checkpoint == checkpoint
+    assert max(proxy.uploads) / 250_000 < FROZEN_S / 2
+
+
+@pytest.mark.parametrize(
+    ("variable", "option", "expected"),
+    [("", "", "30"), ("soon", "", "30"), ("7", "", "7"), ("7", "&connect_timeout=9", "9")],
+)
+def test_the_timeout_for_connecting(database, monkeypatch, variable, option, expected):
+    """The URL's option takes precedence over ``PGCONNECT_TIMEOUT``, and a valid variable over our default."""
+    monkeypatch.setenv("PGCONNECT_TIMEOUT", variable)
+    with fs.Table(database.url + option, "results") as table:
+        assert table._store.database._db.info.get_parameters()["connect_timeout"] == expected
