@@ -3,6 +3,7 @@
 import asyncio
 import threading
 from contextlib import aclosing
+from unittest.mock import MagicMock
 
 import pytest
 import redis
@@ -127,7 +128,7 @@ def test_a_connection_to_a_node_of_a_cluster_is_replaced(start_server, idle):
     assert node.client.xlen("events") == 2
 
 
-@pytest.mark.parametrize("condition", ["near", "distant", "busy", "no permission", "new password"])
+@pytest.mark.parametrize("condition", ["near", "distant", "busy", "busy and full", "no permission", "new password"])
 def test_an_idle_writer_keeps_a_healthy_connection(client, link, idle, monkeypatch, condition):
     """The program's connection stays open, and receives no stray reply, even if the answer to ``PING`` is slow or an error."""
     set_constants(monkeypatch.setattr, SILENCE_S=0.1)
@@ -137,6 +138,9 @@ def test_an_idle_writer_keeps_a_healthy_connection(client, link, idle, monkeypat
     if condition == "distant":
         link.rtt_s = 0.25
     elif condition == "busy":
+        client.client_pause(500)
+    elif condition == "busy and full":
+        client.config_set("maxclients", 2)
         client.client_pause(500)
     elif condition == "no permission":
         client.execute_command("ACL", "SETUSER", "shop", "-ping")
@@ -150,10 +154,21 @@ def test_an_idle_writer_keeps_a_healthy_connection(client, link, idle, monkeypat
 def test_a_busy_writer_tests_its_connection_only_once(server, client, monkeypatch):
     """Further batches cost no additional round trip."""
     set_constants(monkeypatch.setattr, IDLE_S=3600, SILENCE_S=3600)
-    writer = Writer(connect(server.url, **PATIENT), "events", clock=Clock())
+    shared = connect(server.url, **PATIENT)
+    shared.client_id()
+    writer = Writer(shared, "events", clock=Clock())
     for _ in range(3):
         deliver(writer)
     assert calls(client, "ping") == 1
+
+
+def test_a_patched_client_opens_no_connection(link, monkeypatch, caplog):
+    """A program's tests may replace the class ``redis.Redis``, or a method of the client."""
+    patched = connect(url_of(link))
+    monkeypatch.setattr(patched, "execute_command", MagicMock())
+    monkeypatch.setattr(redis, "Redis", MagicMock())
+    deliver(Writer(patched, "events", clock=Clock()))
+    assert (link.connections, caplog.messages) == (0, [])
 
 
 @pytest.fixture
@@ -181,8 +196,7 @@ def test_a_slow_upload_is_explained_with_asyncio(slow_link, caplog):
     """The asyncio client causes the same warning."""
 
     async def stop_when_explained(stop):
-        while not is_explained(caplog):
-            await asyncio.sleep(0.01)
+        await asyncio.to_thread(until, lambda: is_explained(caplog))
         slow_link.upload_bytes_per_s = None
         stop.set()
 

@@ -25,14 +25,16 @@ def close_if_dropped(client: Client, stream: str) -> None:
 
     Raises the client's error if the client has no open connection, and cannot open one.
     """
-    import redis
+    # Import the classes from their own modules, because a program's tests often patch ``redis.Redis``.
+    from redis.client import Redis
+    from redis.cluster import RedisCluster
 
     if is_mock(client):
         return
-    if isinstance(client, redis.RedisCluster):
+    if isinstance(client, RedisCluster):
         node = client.get_node_from_key(stream)  # type: ignore[no-untyped-call]
         _test(client.get_redis_connection(node))
-    elif isinstance(client, redis.Redis):
+    elif isinstance(client, Redis):
         _test(client)
 
 
@@ -40,6 +42,8 @@ def _test(client: Any) -> None:
     from redis import RedisError
 
     pool = client.connection_pool
+    if getattr(pool, "_created_connections", None) == 0:  # redis-py has no public way to ask for an empty pool.
+        return
     # Both waits together must not take longer than the timeout that they avoid.
     silence_s = SILENCE_S
     if timeout_s := pool.connection_kwargs.get("socket_timeout"):
@@ -49,36 +53,41 @@ def _test(client: Any) -> None:
     with _next_connection(client) as connection, suppress(RedisError):
         # The client's own health check would wait for the whole timeout.
         connection.send_command("PING", check_health=False)
-        is_alive = False
+        keeps_connection = False
         try:
-            is_alive = connection.can_read(silence_s)
-            if not is_alive:
-                _wait_for_server(pool)
-                is_alive = connection.can_read(silence_s)
+            # If a new connection fails, closing the old connection would not help.
+            keeps_connection = (
+                connection.can_read(silence_s) or not _answers_new_connection(pool) or connection.can_read(silence_s)
+            )
         finally:
             # Even after an error, the next command must not receive the reply to this PING.
-            if is_alive:
+            if keeps_connection:
                 connection.read_response(disconnect_on_error=True)
             else:
                 connection.disconnect()
 
 
-def _wait_for_server(pool: Any) -> None:
+def _answers_new_connection(pool: Any) -> bool:
     """Wait until a new connection receives a reply or fails. A busy or distant server answers the older connection first."""
-    from redis import RedisError
+    from redis import RedisError, ResponseError
+    from redis.backoff import NoBackoff
+    from redis.retry import Retry
 
     # To connect, a Sentinel client asks its first Sentinel for the address, over a connection that was idle too.
     if manager := getattr(pool, "sentinel_manager", None):
         with suppress(RedisError):  # The client then asks the other Sentinels.
             _test(manager.sentinels[0])
-    connection = pool.connection_class(**pool.connection_kwargs)
+    connection = pool.connection_class(**{**pool.connection_kwargs, "retry": Retry(NoBackoff(), 0)})
     try:
-        with suppress(RedisError):
-            connection.connect()
-            connection.send_command("PING", check_health=False)
+        connection.connect()
+        connection.send_command("PING", check_health=False)
+        with suppress(ResponseError):  # A missing permission is a reply too.
             connection.read_response()
+    except RedisError:
+        return False
     finally:
         connection.disconnect()
+    return True
 
 
 @contextmanager
