@@ -88,3 +88,10 @@ def test_no_sink_is_worse_off_than_with_the_former_rule(poll_interval_s):
             overruns[rule] += sum(call.seconds > poll_interval_s for call in calls)
         assert rates[Pace] >= 0.9 * rates[FormerPace], sink
     assert overruns[Pace] <= overruns[FormerPace]
+
+
+@pytest.mark.parametrize(("fixed_s", "per_pane_s"), list(product([0.1, 0.3], [1e-4, 0.001, 0.01])))
+def test_a_stalled_probe_does_not_lengthen_the_calls(fixed_s, per_pane_s):
+    """Each twentieth call stalls for 4.9 s, so a call that otherwise takes over 1.1 s would overrun the poll interval."""
+    calls = paced(Sink(fixed_s, per_pane_s, stall_chance=0.05, stall_s=4.9), 3600, SHORT_S)
+    assert max(call.seconds for call in calls[1:]) < SHORT_S

@@ -46,7 +46,8 @@ class Pace:
         self.size = FIRST
         self._limit_s = limit_s
         self._budget_s = min(BUDGET_S, limit_s)
-        self._overhead_s = 0.0
+        #: The duration of the latest probe.
+        self._probe_s = 0.0
         self._has_shrunk = False
         #: How many of the ``TRIAL_STEPS`` are left.
         self._trial_steps = 0
@@ -72,7 +73,7 @@ class Pace:
         is_full = step.items >= self.size
         if is_full and 2 * step.seconds < self._budget_s:
             self._fit(step)
-        if is_full and math.isclose(step.seconds, self._overhead_s, rel_tol=0.03):
+        if is_full and math.isclose(step.seconds, self._probe_s, rel_tol=0.03):
             # The items cost almost nothing, so the step can grow even if the limit leaves no room for a larger budget.
             self.size = max(self.size, min(2 * step.items, MOST))
         may_be_too_small = is_full and step.seconds > BUDGET_S / 4
@@ -95,12 +96,15 @@ class Pace:
     def _after_probe(self, before: Step, probe: Step) -> None:
         self._before_probe = None
         self.size = self._size_after_probe
-        self._overhead_s = _overhead(before, probe)
-        self._postpone_probe(self._overhead_s)
+        self._probe_s = probe.seconds
+        overhead_s = _overhead(before, probe)
+        self._postpone_probe(overhead_s)
+        if probe.seconds > 3 * before.seconds:
+            return  # The probe has stalled, so it shows nothing about the usual overhead.
         former_s = self._budget_s
         # Stay below the limit, so that a stall in a longer step is not more likely to exceed the poll interval.
-        least_s = min(LEAST_OVERHEADS * self._overhead_s, 0.75 * self._limit_s)
-        most_s = MOST_OVERHEADS * self._overhead_s
+        least_s = min(LEAST_OVERHEADS * overhead_s, 0.75 * self._limit_s)
+        most_s = MOST_OVERHEADS * overhead_s
         self._set_budget(min(max(former_s, least_s), most_s))
         if self._budget_s < former_s:
             self._trial_steps = TRIAL_STEPS
