@@ -2,17 +2,19 @@
 
 from random import Random
 from types import SimpleNamespace
+from unittest.mock import patch
 
 import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._table.postgresql import FROZEN_S, PIECE_BYTES
 from flocktime.stream._table.progress import StoredCheckpoint
+from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka import _reader
 from tests.distance import DelayingProxy
 from tests.stream.kafka_cluster import START_MS, Cluster
 from tests.tables.claiming import Claimed, transactions_on
-from tests.tables.storage import pane
+from tests.tables.storage import DISCONNECT_OTHERS, pane
 
 psycopg = pytest.importorskip("psycopg")
 
@@ -102,3 +104,24 @@ def test_the_timeout_for_connecting(database, monkeypatch, variable, option, exp
     monkeypatch.setenv("PGCONNECT_TIMEOUT", variable)
     with fs.Table(database.url + option, "results") as table:
         assert table._store.database._db.info.get_parameters()["connect_timeout"] == expected
+
+
+def test_requests_become_short_after_a_long_request_has_failed(database, proxy):
+    """On a very slow link, PostgreSQL ends the session during each upload of a megabyte."""
+    execute = psycopg.ClientCursor.execute
+
+    def over_a_slow_link(cursor, request):
+        if len(request) > 500_000:
+            database.sql(DISCONNECT_OTHERS)
+        return execute(cursor, request)
+
+    with (
+        fs.Table(proxy.url, "results", run="test") as table,
+        patch.object(psycopg.ClientCursor, "execute", over_a_slow_link),
+    ):
+        transactions = Transactions(table._store, fs.Stream(time="at"), lambda: True, has_lease=False)
+        progress = transactions.claim([0])[0].progress
+        for key in range(8000):
+            progress.pending.add(pane(key))
+        transactions.commit({progress: None})
+    assert (len(database.keys()), proxy.connections) == (8000, 2)
