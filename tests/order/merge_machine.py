@@ -62,7 +62,7 @@ class MergeAgainstOracle(RuleBasedStateMachine):
         lead = timedelta(microseconds=4 * TICK_US)
         usable = [offset for _, event, offset in items if event is not None and offset <= lead]
         if usable and (behind := max(usable) + timedelta(microseconds=self.set_back_us)) > lead:
-            assert self.merge.set_back == behind
+            assert self.merge.lead.set_back == behind
         self.oracle.take(feed, items, self.now)
         self.read += [event for _, event, _ in items if event is not None]
 

@@ -160,7 +160,7 @@ def test_time_passes_before_the_first_event_although_the_clock_is_set_back() -> 
     clock, start = Clock(source=source), Clock(source=source).now()
     merged = merge.Merge(1, clock, max_wait=1, max_lead=timedelta(seconds=1), share=10, now=0)
     source.set_wall(-3600)
-    assert merged._ahead(start + timedelta(seconds=100), now=100) <= timedelta(seconds=1)
+    assert merged.lead.ahead(start + timedelta(seconds=100), now=100) <= timedelta(seconds=1)
 
 
 def test_an_earlier_epoch_does_not_show_that_the_clock_was_set_back(caplog: pytest.LogCaptureFixture) -> None:

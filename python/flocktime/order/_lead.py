@@ -1,0 +1,93 @@
+"""``Lead``: measures how far the timestamps of a merge are ahead of its clock, even if that clock has been set back."""
+
+from __future__ import annotations
+
+from datetime import timedelta
+
+from flocktime._backend import Clock, Timestamp
+from flocktime._common.errors import TimestampRefused
+
+
+class Lead:
+    """Compares timestamps with a clock, and remembers which times the clock has reached.
+
+    Every ``now`` argument is a time in seconds from the same monotonic clock.
+
+    Attributes:
+        limit: How far a timestamp may be ahead of the clock. This is the argument ``max_lead`` of ``in_order``.
+        past: A timestamp that the clock is known to have reached.
+        set_back: How far the clock's source seems to have been set back, or zero.
+    """
+
+    def __init__(self, clock: Clock, limit: timedelta, now: float) -> None:
+        self._clock = clock
+        self.limit = limit
+        self.past = Timestamp.MIN
+        #: The monotonic time at which the clock had reached ``past``.
+        self._past_since = now
+        zero = Timestamp(0, epoch=clock.epoch)
+        #: Two readings from when the merge was created: the time of the clock's source, and the monotonic time.
+        self._start = zero - clock.offset_of(zero), now
+        #: The physical time of the timestamp with which ``ahead`` last moved the clock to a new epoch, and its lead then.
+        self._adopted_us: int | None = None
+        self._adopted_lead = timedelta()
+        self.set_back = timedelta()
+
+    def ahead(self, timestamp: Timestamp, now: float) -> timedelta:
+        """Return how far a timestamp is ahead of the clock.
+
+        If the timestamp is within ``limit`` and from a later epoch, move the clock to that epoch. Return ``timedelta.max`` if
+        the clock refuses to move.
+        """
+        ahead = self.offset(timestamp, now)
+        if ahead <= self.limit and timestamp.epoch > self._clock.epoch:
+            try:
+                self._clock.update(timestamp)
+            except TimestampRefused:
+                return timedelta.max
+            self._adopted_us = timestamp.physical_us
+            self._adopted_lead = ahead
+        return ahead
+
+    def offset(self, timestamp: Timestamp, now: float) -> timedelta:
+        """Return how far a timestamp is ahead of the clock.
+
+        The clock's source may have been set back, which would make the offset too large. This method therefore also estimates
+        the offset from earlier clock readings in the timestamp's epoch. These estimates can only lower the result.
+        """
+        offset = self._clock.offset_of(timestamp)
+        if self.past.epoch == timestamp.epoch:
+            offset = min(offset, timestamp - self.past - timedelta(seconds=now - self._past_since))
+        last = self._clock.last
+        if last is not None and last.epoch == timestamp.epoch:
+            if last.physical_us == self._adopted_us:  # The clock has this time from a feed, not from its source.
+                last -= self._adopted_lead
+            offset = min(offset, timestamp - last)
+        start, started = self._start
+        if start.epoch == timestamp.epoch:
+            lead = timestamp - start - timedelta(seconds=now - started)
+            # ``lead`` is what the offset would be if the source had run steadily since the merge was created.
+            # This estimate is ignored if it exceeds ``limit``.
+            if lead <= self.limit:
+                offset = min(offset, lead)
+        return offset
+
+    def note_lead(self, timestamp: Timestamp, ahead: timedelta, now: float) -> None:
+        """Record that a timestamp after ``past`` is this far ahead of the clock, which reveals the clock's time."""
+        self.past, self._past_since = timestamp - ahead, now
+
+    def check_set_back(self, timestamp: Timestamp) -> None:
+        """Set ``set_back`` if the source is more than ``limit`` behind this timestamp, which is not too far ahead."""
+        if timestamp.epoch == self._clock.epoch and (behind := self._clock.offset_of(timestamp)) > self.limit:
+            self.set_back = behind
+
+    def is_plausible(self, timestamp: Timestamp, now: float) -> bool:
+        """Return whether the clock's source alone shows that a timestamp is within ``limit``, in the epoch of ``past``.
+
+        This is a cheap substitute for ``ahead`` and ``note_lead``.
+        """
+        if timestamp.epoch != self.past.epoch or (ahead := self._clock.offset_of(timestamp)) > self.limit:
+            return False
+        if timestamp > self.past:
+            self.past, self._past_since = max(timestamp - ahead, self.past + timedelta(0, now - self._past_since)), now
+        return True
