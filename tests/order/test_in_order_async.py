@@ -14,6 +14,7 @@ import pytest
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import FeedFailed, Ordered, in_order_async
 from tests.buffers import TIMEOUT_S, Running
+from tests.order.virtual_time import VirtualTime, stamp_at
 
 
 async def live(queue: asyncio.Queue[Any]) -> AsyncIterator[Any]:
@@ -159,3 +160,25 @@ def test_without_an_event_loop() -> None:
     asyncio.run(main())
     with pytest.raises(RuntimeError, match="no running event loop"):
         in_order_async()
+
+
+def test_a_busy_consumer_does_not_make_a_feed_late() -> None:
+    """The consumer blocks the loop for longer than ``max_wait``. An event that has arrived meanwhile is still in order."""
+    time = VirtualTime()
+
+    async def main() -> list[Ordered]:
+        one, other = asyncio.Queue[Any](), asyncio.Queue[Any]()
+        merged = in_order_async(live(one), live(other), clock=time.clock(), max_wait=1)
+        one.put_nowait((stamp_at(-1), "third"))
+        asyncio.get_running_loop().call_later(0.1, other.put_nowait, (stamp_at(-3), "first"))
+        found = [await anext(merged)]
+        other.put_nowait((stamp_at(-2), "second"))
+        time.advance(5)
+        found.append(await anext(merged))
+        return found + await merged.aclose()
+
+    assert [(each.event, each.late) for each in time.run(main())] == [
+        ("first", False),
+        ("second", False),
+        ("third", False),
+    ]

@@ -14,11 +14,12 @@ if TYPE_CHECKING:
 
 # For Windows, where ``time.monotonic_ns`` has steps of 15.6 ms before Python 3.13. freezegun does not look into tuples.
 _os_monotonic_ns = (time.perf_counter_ns,)
+_has_clock_gettime = hasattr(time, "clock_gettime_ns")
 
 
 def monotonic_ns() -> int:
     """Nanoseconds since an arbitrary start. Compare them only with other results of this module."""
-    return time.clock_gettime_ns(time.CLOCK_MONOTONIC) if hasattr(time, "clock_gettime_ns") else _os_monotonic_ns[0]()
+    return time.clock_gettime_ns(time.CLOCK_MONOTONIC) if _has_clock_gettime else _os_monotonic_ns[0]()
 
 
 def monotonic() -> float:

@@ -2,10 +2,14 @@
 
 from __future__ import annotations
 
+import math
 from datetime import timedelta
+from typing import Final
 
 from flocktime._backend import Clock, Timestamp
 from flocktime._common.errors import TimestampRefused
+
+_MICROSECOND: Final = timedelta(microseconds=1)
 
 
 class Lead:
@@ -22,12 +26,15 @@ class Lead:
     def __init__(self, clock: Clock, limit: timedelta, now: float) -> None:
         self._clock = clock
         self.limit = limit
+        self._limit_us = limit // _MICROSECOND
         self.past = Timestamp.MIN
         #: The monotonic time at which the clock had reached ``past``.
         self._past_since = now
         zero = Timestamp(0, epoch=clock.epoch)
         #: Two readings from when the merge was created: the time of the clock's source, and the monotonic time.
-        self._start = zero - clock.offset_of(zero), now
+        self._start_us = -clock.offset_of(zero) // _MICROSECOND
+        self._start_epoch = zero.epoch
+        self._started = now
         #: The physical time of the timestamp with which ``ahead`` last moved the clock to a new epoch, and its lead then.
         self._adopted_us: int | None = None
         self._adopted_lead = timedelta()
@@ -55,22 +62,29 @@ class Lead:
         The clock's source may have been set back, which would make the offset too large. This method therefore also estimates
         the offset from earlier clock readings in the timestamp's epoch. These estimates can only lower the result.
         """
-        offset = self._clock.offset_of(timestamp)
-        if self.past.epoch == timestamp.epoch:
-            offset = min(offset, timestamp - self.past - timedelta(seconds=now - self._past_since))
+        # This runs for each live event, so it calculates in microseconds, and creates at most one further ``timedelta``.
+        at_us, epoch = timestamp.physical_us, timestamp.epoch
+        #: The latest time that the clock has reached according to any estimate.
+        reached_us = -math.inf
+        if self.past.epoch == epoch:
+            reached_us = self.past.physical_us + round(1e6 * (now - self._past_since))
         last = self._clock.last
-        if last is not None and last.epoch == timestamp.epoch:
-            if last.physical_us == self._adopted_us:  # The clock has this time from a feed, not from its source.
-                last -= self._adopted_lead
-            offset = min(offset, timestamp - last)
-        start, started = self._start
-        if start.epoch == timestamp.epoch:
-            lead = timestamp - start - timedelta(seconds=now - started)
-            # ``lead`` is what the offset would be if the source had run steadily since the merge was created.
-            # This estimate is ignored if it exceeds ``limit``.
-            if lead <= self.limit:
-                offset = min(offset, lead)
-        return offset
+        if last is not None and last.epoch == epoch:
+            last_us = last.physical_us
+            if last_us == self._adopted_us:  # The clock has this time from a feed, not from its source.
+                last_us -= self._adopted_lead // _MICROSECOND
+            if last_us > reached_us:
+                reached_us = last_us
+        if self._start_epoch == epoch:
+            # This is the time that the source would show if it had run steadily since the merge was created.
+            steady_us = self._start_us + round(1e6 * (now - self._started))
+            if steady_us > reached_us and at_us - steady_us <= self._limit_us:
+                reached_us = steady_us
+        offset = self._clock.offset_of(timestamp)
+        if reached_us == -math.inf:
+            return offset
+        estimate = timedelta(0, 0, at_us - reached_us)
+        return estimate if estimate < offset else offset
 
     def note_lead(self, timestamp: Timestamp, ahead: timedelta, now: float) -> None:
         """Record that a timestamp after ``past`` is this far ahead of the clock, which reveals the clock's time."""
@@ -78,7 +92,7 @@ class Lead:
 
     def check_set_back(self, timestamp: Timestamp) -> None:
         """Set ``set_back`` if the source is more than ``limit`` behind this timestamp, which is not too far ahead."""
-        if timestamp.epoch == self._clock.epoch and (behind := self._clock.offset_of(timestamp)) > self.limit:
+        if (behind := self._clock.offset_of(timestamp)) > self.limit and timestamp.epoch == self._clock.epoch:
             self.set_back = behind
 
     def is_plausible(self, timestamp: Timestamp, now: float) -> bool:

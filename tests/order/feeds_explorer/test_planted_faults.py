@@ -17,11 +17,11 @@ LOST_EPOCH = Plan((Fault(1, "epoch"), Fault(3, "restart")), seconds=12, requests
 
 #: For each promise: a plan, a method of ``Merge`` or ``OutputWatermark``, a piece of the method's source, and the replacement.
 PLANTED = {
-    promises.each_event_is_released_once: (OUTAGE, "take", "events[:late]", "events[1:late]"),
-    promises.causes_precede_effects_unless_flagged: (OUTAGE, "take", "event[0] < released", "False"),
-    promises.a_late_feed_was_reported_missing: (OUTAGE, "_held_up_to", "self._missing(run[start][0])", "()"),
+    promises.each_event_is_released_once: (OUTAGE, "_flagged", "return flagged", "return flagged[1:]"),
+    promises.causes_precede_effects_unless_flagged: (OUTAGE, "_flagged", "event[0] < released", "False"),
+    promises.a_late_feed_was_reported_missing: (OUTAGE, "_mark_missing", "self._missing(run[start][0])", "()"),
     promises.no_feed_is_missing_before_max_wait: (OUTAGE, "_usable", "now + self._max_wait", "now + 0.5"),
-    promises.healthy_events_are_not_late: (OUTAGE, "release", "min(map(_reached", "max(map(_reached"),
+    promises.healthy_events_are_not_late: (OUTAGE, "release", "else complete", "else self._latest"),
     promises.punctual_events_are_not_late: (OUTAGE, "_usable", "now + self._max_wait", "now + 0.1"),
     promises.each_event_is_counted_or_rejected_once: (OUTAGE, "release", "_at_once + run", "_at_once * 2 + run"),
     promises.healthy_events_are_not_rejected: (FAST_CLOCK, "release", "ready if self._at_once else ", ""),
