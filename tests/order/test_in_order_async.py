@@ -182,3 +182,27 @@ def test_a_busy_consumer_does_not_make_a_feed_late() -> None:
         ("second", False),
         ("third", False),
     ]
+
+
+def test_simultaneous_events_are_in_order_without_any_wait() -> None:
+    """With ``max_wait=0``, a feed that needs one more turn of the loop is not overtaken."""
+    time = VirtualTime()
+
+    async def slower(queue: asyncio.Queue[Any]) -> AsyncIterator[Any]:
+        async for item in live(queue):
+            await asyncio.sleep(0)
+            await asyncio.sleep(0)
+            yield item
+
+    async def main() -> list[Ordered]:
+        one, other = asyncio.Queue[Any](), asyncio.Queue[Any]()
+        merged = in_order_async(live(one), slower(other), clock=time.clock(), max_wait=0)
+
+        def send() -> None:
+            other.put_nowait((stamp_at(-2), "first"))
+            one.put_nowait((stamp_at(-1), "second"))
+
+        asyncio.get_running_loop().call_later(0.1, send)
+        return [await anext(merged), await anext(merged), *await merged.aclose()]
+
+    assert [each.event for each in time.run(main())] == ["first", "second"]

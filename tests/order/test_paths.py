@@ -40,7 +40,7 @@ class Reference(Merge):
 
     def _survey(self, now):
         complete = super()._survey(now)
-        self._punctual_until = -math.inf
+        self._nothing_overdue_before = -math.inf
         return complete
 
     def due(self, now):

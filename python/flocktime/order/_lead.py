@@ -18,15 +18,15 @@ class Lead:
     Every ``now`` argument is a time in seconds from the same monotonic clock.
 
     Attributes:
-        limit: How far a timestamp may be ahead of the clock. This is the argument ``max_lead`` of ``in_order``.
+        max_lead: How far a timestamp may be ahead of the clock.
         past: A timestamp that the clock is known to have reached.
         set_back: How far the clock's source seems to have been set back, or zero.
     """
 
-    def __init__(self, clock: Clock, limit: timedelta, now: float) -> None:
+    def __init__(self, clock: Clock, max_lead: timedelta, now: float) -> None:
         self._clock = clock
-        self.limit = limit
-        self._limit_us = limit // _MICROSECOND
+        self.max_lead = max_lead
+        self._max_lead_us = max_lead // _MICROSECOND
         self.past = Timestamp.MIN
         #: The monotonic time at which the clock had reached ``past``.
         self._past_since = now
@@ -43,11 +43,11 @@ class Lead:
     def ahead(self, timestamp: Timestamp, now: float) -> timedelta:
         """Return how far a timestamp is ahead of the clock.
 
-        If the timestamp is within ``limit`` and from a later epoch, move the clock to that epoch. Return ``timedelta.max`` if
+        If the timestamp is within ``max_lead`` and from a later epoch, move the clock to that epoch. Return ``timedelta.max`` if
         the clock refuses to move.
         """
         ahead = self.offset(timestamp, now)
-        if ahead <= self.limit and timestamp.epoch > self._clock.epoch:
+        if ahead <= self.max_lead and timestamp.epoch > self._clock.epoch:
             try:
                 self._clock.update(timestamp)
             except TimestampRefused:
@@ -78,7 +78,7 @@ class Lead:
         if self._start_epoch == epoch:
             # This is the time that the source would show if it had run steadily since the merge was created.
             steady_us = self._start_us + round(1e6 * (now - self._started))
-            if steady_us > reached_us and at_us - steady_us <= self._limit_us:
+            if steady_us > reached_us and at_us - steady_us <= self._max_lead_us:
                 reached_us = steady_us
         offset = self._clock.offset_of(timestamp)
         if reached_us == -math.inf:
@@ -91,16 +91,16 @@ class Lead:
         self.past, self._past_since = timestamp - ahead, now
 
     def check_set_back(self, timestamp: Timestamp) -> None:
-        """Set ``set_back`` if the source is more than ``limit`` behind this timestamp, which is not too far ahead."""
-        if (behind := self._clock.offset_of(timestamp)) > self.limit and timestamp.epoch == self._clock.epoch:
+        """Set ``set_back`` if the source is more than ``max_lead`` behind this timestamp, which is not too far ahead."""
+        if (behind := self._clock.offset_of(timestamp)) > self.max_lead and timestamp.epoch == self._clock.epoch:
             self.set_back = behind
 
     def is_plausible(self, timestamp: Timestamp, now: float) -> bool:
-        """Return whether the clock's source alone shows that a timestamp is within ``limit``, in the epoch of ``past``.
+        """Return whether the clock's source alone shows that a timestamp is within ``max_lead``, in the epoch of ``past``.
 
-        This is a cheap substitute for ``ahead`` and ``note_lead``.
+        If so, also advance ``past``. This is a cheap substitute for ``ahead`` and ``note_lead``.
         """
-        if timestamp.epoch != self.past.epoch or (ahead := self._clock.offset_of(timestamp)) > self.limit:
+        if timestamp.epoch != self.past.epoch or (ahead := self._clock.offset_of(timestamp)) > self.max_lead:
             return False
         if timestamp > self.past:
             self.past, self._past_since = max(timestamp - ahead, self.past + timedelta(0, now - self._past_since)), now

@@ -53,6 +53,6 @@ class OutputWatermark:
         """Return the greatest watermark that is not too far ahead of the clock, or ``Timestamp.MIN``."""
         lead = self._merge.lead
         for watermark in sorted(watermarks, reverse=True):
-            if lead.ahead(watermark, now) <= lead.limit:
+            if lead.ahead(watermark, now) <= lead.max_lead:
                 return watermark
         return Timestamp.MIN
