@@ -155,6 +155,12 @@ def test_with_asyncio_a_slow_last_save_is_completed(run, client):
     assert next_window(client) == 2
 
 
+def test_the_shutdown_of_asyncio_hands_over_if_warnings_are_errors(run, client):
+    """asyncio closes the suspended loop. Its clean-up causes no ``ResourceWarning``, which would keep the lease."""
+    run("import warnings", "warnings.filterwarnings('error', 'asynchronous generator')", ASYNC_LOOP)
+    assert next_window(client) == 2
+
+
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_new_loop_begins_with_the_unacknowledged_pane(server, client, monkeypatch, is_async):
     """No regular checkpoint is due in between."""

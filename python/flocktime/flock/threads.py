@@ -51,9 +51,9 @@ async def run_in_own_thread(call: Callable[[], None]) -> None:
 
     pool = ThreadPoolExecutor(1, thread_name_prefix="flocktime-close")
     try:
-        async with delaying_cancellation():
-            # Without ``shield``, a cancellation would withdraw the call if its thread has not begun it yet.
-            await asyncio.shield(asyncio.get_running_loop().run_in_executor(pool, call))
+        running = asyncio.get_running_loop().run_in_executor(pool, call)
+        # Without ``shield``, a cancellation would withdraw the call if its thread has not begun it yet.
+        await delaying_cancellation(asyncio.shield(running))
     finally:
         pool.shutdown(wait=False)
 
