@@ -9,6 +9,7 @@ from functools import cache
 from pathlib import Path
 from typing import Final, NamedTuple
 
+from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
 from flocktime.flock._parsing import InvalidStatus, parse_status
 from flocktime.flock.status import FlockStatus
@@ -28,6 +29,28 @@ class Report(NamedTuple):
 def default_folder() -> Path:
     """The directory of this user's default host pages, on Linux."""
     return Path(f"/dev/shm/flocktime-user-{os.geteuid()}")
+
+
+def page_from_environment() -> str:
+    """Return the path in ``FLOCKTIME_PAGE``, or an empty string if the variable is not set."""
+    path = os.environ.get("FLOCKTIME_PAGE", "")
+    warn_about_whitespace("FLOCKTIME_PAGE", path)
+    return path
+
+
+def warn_about_whitespace(setting: str, path: str) -> None:
+    """Log a warning if the path of a host page begins or ends with whitespace.
+
+    Do not strip the path instead. ``Clock.open`` and earlier versions use it unchanged, and must open the same host page.
+    """
+    if path != path.strip():
+        logger().warning(
+            "%s=%r begins or ends with whitespace, which is part of the path. Processes that use %r have a different "
+            "clock. Remove the whitespace, and restart all processes that use this value together",
+            setting,
+            path,
+            path.strip(),
+        )
 
 
 @cache
