@@ -3,31 +3,32 @@
 from __future__ import annotations
 
 import argparse
-import logging
 import sys
 import threading
 from collections.abc import Iterator
 from contextlib import contextmanager
 from functools import partial
 from pathlib import Path
+from queue import SimpleQueue
 
 from flocktime import ClockError
 from flocktime._backend import require_compiled_backend
 from flocktime.cli._shared.console import CommandError, number, require
 from flocktime.cli._shared.tcp import parse_address
 from flocktime.cli.node.files import WatchedFile, keys_from_environment, read_keys, read_peers
-from flocktime.cli.node.loop import Node
+from flocktime.cli.node.loop import Events, Node, collect_warnings
 from flocktime.cli.node.output import JsonOutput, Output, TableOutput, TextOutput
 from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
 from flocktime.flock._election import without_embedded_member
+from flocktime.flock._page_files import warn_about_whitespace
 from flocktime.web.files import is_loopback
 
 DESCRIPTION = """\
 Run a flock member as a standalone process, until it receives SIGINT, SIGTERM or SIGHUP. Use a node to give a small flock
 enough votes for a quorum, to monitor the clocks of other members, or, with --page, to synchronise the clock that all
 processes on this host share (Clock.open). On a terminal, the node shows a live table of its peers. Otherwise it logs a
-line for each state change, and a summary every minute."""
+line for each state change and each warning, and a summary every minute."""
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
@@ -141,13 +142,16 @@ def run(options: argparse.Namespace) -> int:
     require_compiled_backend("A node")
     if sys.stdout.isatty() and not options.json:
         require("rich")
-    if options.page is None:
-        return _run_member(options)
-    with without_embedded_member(options.page):
-        return _run_member(options)
+    events: Events = SimpleQueue()
+    with collect_warnings(events):
+        if options.page is None:
+            return _run_member(options, events)
+        warn_about_whitespace("--page", str(options.page))
+        with without_embedded_member(options.page):
+            return _run_member(options, events)
 
 
-def _run_member(options: argparse.Namespace) -> int:
+def _run_member(options: argparse.Namespace, events: Events) -> int:
     peers_file = None if options.peers_file is None else WatchedFile(options.peers_file, read_peers)
     key_file = None if options.key_file is None else WatchedFile(options.key_file, read_keys)
     try:
@@ -172,13 +176,14 @@ def _run_member(options: argparse.Namespace) -> int:
             )
     except (ClockError, ValueError) as error:
         raise CommandError(str(error)) from None
-    logging.getLogger("flocktime").addHandler(logging.NullHandler())  # the output of a node has the same warnings
     with flock:
         try:
             server = None if options.status is None else StatusServer(options.status, flock)
         except OSError as error:
             raise CommandError(f"--status {options.status}: {error.strerror or error}") from None
-        node = Node(flock, _output(options), options.peer, peers_file, key_file, new_epoch=options.advance_epoch)
+        node = Node(
+            flock, _output(options), options.peer, peers_file, key_file, new_epoch=options.advance_epoch, events=events
+        )
         try:
             return node.run(None if server is None else str(server.address), _risks(options, flock))
         finally:

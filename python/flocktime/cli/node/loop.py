@@ -1,16 +1,20 @@
-"""The main loop of a node: signals, changes of the flock's state, and a check of everything else once a second."""
+"""The main loop of a node: signals, warnings, changes of the flock's state, and a check of everything else once a second."""
 
 from __future__ import annotations
 
+import logging
 import signal
+import sys
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 from dataclasses import dataclass, field
+from logging.handlers import QueueHandler
 from queue import Empty, SimpleQueue
 from types import FrameType
 from typing import Final
 
 from flocktime import ClockError, EpochError, Timestamp
+from flocktime._common.errors import clean
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import handling, stop_signals
 from flocktime.cli._shared.status_text import state_text
@@ -25,6 +29,9 @@ _INTERVAL_S: Final = 1.0
 #: A new epoch needs a quorum. The node reports that it waits after so many seconds, and then once a minute.
 _QUORUM_DELAY: Final = 20
 
+#: What wakes the main loop. Unlike ``queue.Queue``, this queue may be used in a signal handler.
+Events = SimpleQueue[StateChange | signal.Signals | logging.LogRecord]
+
 
 @dataclass
 class Node:
@@ -36,23 +43,22 @@ class Node:
     peers_file: WatchedFile | None = None
     key_file: WatchedFile | None = None
     new_epoch: str | None = None  #: the reason for a new epoch, which begins as soon as there is a quorum
+    events: Events = field(default_factory=SimpleQueue)
     _checks: int = 0
     _unread: set[str] = field(default_factory=set)  #: "peers" or "keys", if reading that file must be repeated
     _noted: Sequence[str] = ()
-    # Unlike queue.Queue, it may be used in a signal handler.
-    _events: SimpleQueue[StateChange | signal.Signals] = field(default_factory=SimpleQueue)
 
     def run(self, status_address: str | None, notes: Sequence[str]) -> int:
         """Run until a signal comes (returns 0) or the member fails (returns 1)."""
-        with _stop_signals(self._events.put), self.output:
+        with _stop_signals(self.events.put), self.output:
             self.output.started(self.flock, status_address)
             for note in notes:
                 self.output.note(note)
-            self.flock.on_state(self._events.put)
+            self.flock.on_state(self.events.put)
             turn = Deadline(_INTERVAL_S)
             while True:
                 try:
-                    event = take(self._events, turn.left())
+                    event = take(self.events, turn.left())
                 except Empty:
                     turn = Deadline(_INTERVAL_S)
                     if not self._check():
@@ -61,7 +67,10 @@ class Node:
                 if isinstance(event, signal.Signals):
                     self.output.stopped(f"stopped by {event.name}")
                     return 0
-                self.output.changed(event, self.flock.status())
+                if isinstance(event, logging.LogRecord):
+                    self.output.warning(event.getMessage(), self.flock.status())
+                else:
+                    self.output.changed(event, self.flock.status())
 
     def _check(self) -> bool:
         """What is due once a second. False: the member's thread has ended, and cannot be started again."""
@@ -124,6 +133,26 @@ class Node:
             return
         self.new_epoch = None
         self.output.note(f"epoch {timestamp.epoch} begins at {timestamp}: {reason}")
+
+
+@contextmanager
+def collect_warnings(events: Events) -> Iterator[None]:
+    """Put flocktime's warnings into the queue, so that only the main loop writes to the output."""
+    logger = logging.getLogger("flocktime")
+    handler = QueueHandler(events)
+    handler.setLevel(logging.WARNING)
+    logger.addHandler(handler)
+    try:
+        yield
+    except CommandError:
+        # The node could not start, so it has no output. Its warnings may explain the error.
+        while not events.empty():
+            event = events.get()
+            if isinstance(event, logging.LogRecord):
+                print(f"flocktime node: warning: {clean(event.getMessage())}", file=sys.stderr)
+        raise
+    finally:
+        logger.removeHandler(handler)
 
 
 @contextmanager

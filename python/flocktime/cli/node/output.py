@@ -45,6 +45,9 @@ class Output:
     def summary(self, status: FlockStatus) -> None:
         """Called once a minute."""
 
+    def warning(self, message: str, status: FlockStatus) -> None:
+        """A warning was logged to the logger ``flocktime``."""
+
     def note(self, message: str) -> None:
         """A message for the operator."""
 
@@ -79,6 +82,14 @@ class TextOutput(Output):
         for warning in found.values():
             self._write(f"warning: {warning}", status)
 
+    def warning(self, message: str, status: FlockStatus) -> None:
+        text = message.removeprefix(_member_prefix(status))
+        if text == problems(status).get(ADVICE):
+            if self._has_advised:
+                return
+            self._has_advised = True
+        self._write(f"warning: {clean(text)}", status)
+
     def note(self, message: str) -> None:
         self._stderr.write(f"flocktime node: {clean(message)}")
 
@@ -105,6 +116,9 @@ class JsonOutput(Output):
     def summary(self, status: FlockStatus) -> None:
         self._write("status", status.time_us, status=status.as_dict())
 
+    def warning(self, message: str, status: FlockStatus) -> None:
+        self._write("note", status.time_us, message=f"warning: {message.removeprefix(_member_prefix(status))}")
+
     def note(self, message: str) -> None:
         self._write("note", message=message)
 
@@ -113,6 +127,11 @@ class JsonOutput(Output):
 
     def _write(self, event: str, time_us: int | None = None, **values: Any) -> None:
         self._stdout.write(_json(event, time_us, **values))
+
+
+def _member_prefix(status: FlockStatus) -> str:
+    """How the member's warnings about its ``problems`` begin. A node has only one member, so its log omits the name."""
+    return f"flock member {clean(status.name)}: "
 
 
 def _json(event: str, time_us: int | None = None, **values: Any) -> str:
@@ -161,6 +180,10 @@ class TableOutput(Output):
         shown = Group(status_table(status, max_peers), *(Text(note, "dim") for note in self._notes))
         with self._ignore_closed_terminal():
             self._live.update(shown, refresh=True)
+
+    def warning(self, message: str, status: FlockStatus) -> None:
+        if not message.startswith(_member_prefix(status)):  # The table shows the member's problems while they last.
+            self.note(f"warning: {message}")
 
     def note(self, message: str) -> None:
         self._notes.append(clean(message))
