@@ -215,3 +215,24 @@ def test_the_message_after_a_time_does_not_move_it(rest, options, merge) -> None
     """PostgreSQL's prefix can put a process id or an address after the zone, and a message can begin with initials."""
     lines = [f"2026-03-01 05:10:00 {rest} first", "2026-03-01 05:10:01 UTC second"]
     assert merge("--no-prefix", *options, db=lines[:1], web=lines[1:])[:2] == (0, text_of(lines))
+
+
+@pytest.mark.parametrize(
+    "written",
+    [
+        "09:00:01 -03:10.0.0.5(5432):app@shop:[77]:LOG:",
+        "09:00:01 -03:45.1.2.3(5432):LOG:",
+        "09:00:01 -03:77 LOG:",
+        "09:00:01 -03:42P01:ERROR:",
+        "09:00:01 -03:65e1c2a0.4d:LOG:",
+        "23:00:01 +11:10.0.0.5(5432):LOG:",
+        "17:30:01 +0530:10.0.0.5(5432):LOG:",
+        "17:30:01 +05:30:10.0.0.5",
+        "17:45:01 +05:45 10.0.0.5",
+        "12:20:01 +00:20 INFO",
+    ],
+)
+def test_the_field_after_an_offset_is_not_its_minutes(written, merge) -> None:
+    """PostgreSQL can write a colon and an address, a process id or a code after ``-03``. Real minutes still count."""
+    lines = ["2026-03-01 12:00:00 Z first", f"2026-03-01 {written} second", "2026-03-01 12:00:02 Z third"]
+    assert merge("--no-prefix", db=lines[1:2], web=lines[::2])[:2] == (0, text_of(lines))
