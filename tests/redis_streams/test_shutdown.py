@@ -117,6 +117,20 @@ with multiprocessing.get_context("fork").Pool(1) as pool:
     pool.apply(task)
 """
 
+#: The child imitates a descendant that gets the process id of an ancestor, after that ancestor has ended.
+REUSED_PROCESS_ID = """
+import rq
+
+ancestor = os.getpid()
+work("ancestor", 0)
+if os.fork() == 0:
+    os.getpid = lambda: ancestor
+    os.environ["RQ_JOB_ID"] = "job"
+    work("descendant")
+    os._exit(0)
+os.wait()
+"""
+
 DAEMON = """
 work("parent", 0)
 if os.fork():
@@ -226,6 +240,13 @@ def test_a_daemon_loses_nothing_that_its_parent_pushed(client, python, service):
     service(DAEMON)
     python("service.py", stdout=subprocess.PIPE).communicate(timeout=PATIENCE_S)
     assert_complete(client, "parent", "child")
+
+
+def test_a_descendant_can_have_the_process_id_of_an_ancestor(client, python, service):
+    """The descendant starts its own sender, and waits for that sender when it exits as a job of RQ does."""
+    service(REUSED_PROCESS_ID)
+    assert python("service.py").wait(PATIENCE_S) == 0
+    assert_complete(client, "ancestor", "descendant")
 
 
 def test_forks_do_not_wait_for_a_server_that_is_down(server, python, service, tmp_path):
