@@ -74,6 +74,8 @@ pub(crate) struct Computer {
     pub(crate) condition: Condition,
     /// The number of the fault because of which it sends wrong times now.
     pub(crate) wrong_times: Option<u32>,
+    /// The latest end of the restarts that have begun. No process starts earlier.
+    pub(crate) down_until_ns: Option<i64>,
     pub(crate) paused_until_ns: i64,
     /// Datagrams that wait for the end of the pause.
     pub(crate) waiting: u32,
@@ -119,6 +121,7 @@ impl Computer {
             process: None,
             condition: Condition::Honest,
             wrong_times: None,
+            down_until_ns: None,
             paused_until_ns: i64::MIN,
             waiting: 0,
             timer: (i64::MAX, 0),
@@ -156,11 +159,22 @@ impl Computer {
         self.os_clock = OsClock::set(true_ns, self.oscillator.at(true_ns), offset_ns);
     }
 
+    /// Kills the process. No other process starts before this time, or before the end of a longer restart.
+    pub(crate) fn kill_until(&mut self, until_ns: i64) {
+        self.process = None;
+        self.down_until_ns = self.down_until_ns.max(Some(until_ns));
+    }
+
+    /// Stops the process until this time, or until the end of a longer pause.
+    pub(crate) fn pause_until(&mut self, until_ns: i64) {
+        self.paused_until_ns = self.paused_until_ns.max(until_ns);
+    }
+
     /// Suspends the machine for this time.
     pub(crate) fn sleep(&mut self, true_ns: i64, for_ns: i64) {
         self.oscillator.freeze(true_ns, for_ns);
         self.os_clock.sleep(for_ns);
-        self.paused_until_ns = true_ns + for_ns;
+        self.pause_until(true_ns + for_ns);
         self.slept_ns += for_ns.unsigned_abs();
     }
 

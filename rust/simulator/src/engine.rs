@@ -105,6 +105,8 @@ impl<'a> Engine<'a> {
 
     fn process(&mut self, event: Event) {
         match event {
+            // If a restart has begun before the member's first start, the end of that restart starts the member.
+            Event::Boot(at) if self.computers[at as usize].down_until_ns.is_some() => {}
             Event::Boot(at) => self.boot(at, false),
             Event::Wake(at, timer) => self.wake(at, timer),
             Event::Arrive(message) => self.arrive(message),
@@ -129,8 +131,11 @@ impl<'a> Engine<'a> {
         }
     }
 
-    /// Starts a process, in place of a former one.
+    /// Starts a process, in place of a former one, unless a restart still keeps the member down.
     fn boot(&mut self, at: u32, new_origin: bool) {
+        if self.computers[at as usize].down_until_ns.is_some_and(|until_ns| self.now_ns < until_ns) {
+            return;
+        }
         let contacts = self.contacts(at);
         let computer = &mut self.computers[at as usize];
         computer.boot(self.now_ns, &self.settings, self.seeds, new_origin).set_peers(&contacts);

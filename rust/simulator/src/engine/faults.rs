@@ -22,8 +22,8 @@ impl Engine<'_> {
                 Kind::Sleep { for_s } => computer.sleep(now_ns, ns(*for_s)),
                 Kind::Move => self.order_step(at),
                 Kind::Rate { ppm } => computer.oscillator.set_added_rate(now_ns, *ppm),
-                Kind::Pause => computer.paused_until_ns = fault.to_s.map_or(i64::MAX, ns),
-                Kind::Restart => computer.process = None,
+                Kind::Pause => computer.pause_until(fault.to_s.map_or(i64::MAX, ns)),
+                Kind::Restart => computer.kill_until(fault.to_s.map_or(i64::MAX, ns)),
                 Kind::Step { .. } | Kind::Freeze { .. } => {}
                 _ => computer.wrong_times = Some(number),
             }

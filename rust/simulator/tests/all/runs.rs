@@ -168,6 +168,41 @@ fn pause_and_restart() {
     }
 }
 
+/// A run of four members, in which the last member has these faults. Each fault is a kind, its start and its end.
+fn with_faults(seconds: u32, faults: &[(&str, u32, u32)]) -> Outcome {
+    let to_json = |(kind, from_s, to_s): &(&str, u32, u32)| {
+        format!(r#"{{"members": {{"last": 1}}, "kind": {kind}, "from_s": {from_s}, "to_s": {to_s}}}"#)
+    };
+    let faults = faults.iter().map(to_json).collect::<Vec<_>>().join(",");
+    simulate(&format!(r#"{{"nodes": 4, "seconds": {seconds}, "faults": [{faults}]}}"#))
+}
+
+/// A restart keeps a member down until its end, whatever else would start the member earlier.
+#[test]
+fn nothing_starts_a_member_during_a_restart() {
+    let restart = r#""restart""#;
+    for faults in [
+        vec![(restart, 0, 50)],
+        vec![(restart, 10, 50), (restart, 20, 30)],
+        vec![(restart, 10, 30), (restart, 20, 50)],
+        vec![(restart, 30, 50), (restart, 20, 30)],
+        vec![(restart, 10, 50), (r#"{"crash_loop": {"every_s": 5}}"#, 20, 30)],
+    ] {
+        assert_eq!(last_member(&with_faults(40, &faults)).state, "down", "{faults:?}");
+        assert_eq!(last_member(&with_faults(80, &faults)).state, "synchronised", "{faults:?}");
+    }
+}
+
+/// A short pause inside a long pause changes nothing.
+#[test]
+fn a_short_pause_does_not_end_a_long_pause() {
+    let pause = r#""pause""#;
+    let alone = with_faults(60, &[(pause, 10, 50)]);
+    let nested = with_faults(60, &[(pause, 10, 50), (pause, 20, 30)]);
+    assert_eq!(nested.totals.datagrams, alone.totals.datagrams);
+    assert_eq!(nested.totals.timestamps, alone.totals.timestamps);
+}
+
 /// An oscillator that stops or jumps does not disturb the other members.
 #[test]
 fn a_broken_oscillator_disturbs_no_other_member() {
