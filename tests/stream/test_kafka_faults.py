@@ -12,7 +12,8 @@ from confluent_kafka import KafkaError, KafkaException
 
 import flocktime.stream as fs
 from flocktime.stream._table.transactions import Transactions
-from tests.stream.kafka_cluster import START_MS, item
+from flocktime.stream.kafka import _reader
+from tests.stream.kafka_cluster import START_MS, Cluster, item
 from tests.stream.kafka_collector import STREAM, both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401
 
 
@@ -364,3 +365,13 @@ def test_messages_after_the_end_of_the_log_keep_a_partition_awake(cluster):
 
     cluster.consume = consume_once
     assert not list(cluster.results(STREAM.window(fs.Tumbling(60)).agg(n=fs.count())))
+
+
+def test_a_reader_has_metrics_only_once_it_has_joined(monkeypatch):
+    """Otherwise a restart that cannot join its group would look like a member without partitions, whose lag is 0."""
+    cluster = Cluster(monkeypatch)
+    cluster.send(1, key="a")
+    listed = []
+    cluster.at_poll = lambda: listed.append(len(_reader.readers))
+    list(cluster.results(fs.Stream().window(fs.Tumbling(10)).agg(n=fs.count()), 1))
+    assert (listed[0], listed[-1]) == (0, 1)

@@ -76,7 +76,7 @@ class Member:
     Args:
         topic: The topic to read.
         config: The caller's settings for the client.
-        on_assign: Receives the numbers of the new partitions, and returns the first offset to read in each partition.
+        on_assign: Receives the numbers of the new partitions, if any, and returns the first offset to read in each partition.
         on_revoke: Receives the numbers of the partitions that this member has lost.
 
     Attributes:
@@ -228,7 +228,7 @@ class Member:
         """
         starts = dict.fromkeys([each.partition for each in assigned], OFFSET_END)
         try:
-            if starts and not self._is_closing:
+            if not self._is_closing:
                 starts |= self._on_assign(list(starts))
         except Exception as error:
             self._failure = error
