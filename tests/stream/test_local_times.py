@@ -71,6 +71,24 @@ def test_a_needless_fold_changes_nothing():
         assert pane.value == {"high": later, "times": 2}
 
 
+def test_distinct_counts_the_ends_of_time():
+    """Such placeholders cannot be converted to UTC."""
+    ends = (
+        datetime.min.replace(tzinfo=BERLIN, fold=1),
+        datetime.max.replace(tzinfo=ZoneInfo("America/New_York"), fold=1),
+    )
+    query = STREAM.window(fs.Tumbling(60)).agg(times=fs.distinct("due"))
+    assert [pane.value for pane in query.run([{"at": 0, "due": due} for due in ends])] == [{"times": 2}]
+
+
+@pytest.mark.slow
+def test_distinct_equates_a_datetime_and_a_timestamp_of_pandas():
+    """Both denote the same instant of the second occurrence."""
+    query = STREAM.window(fs.Tumbling(60)).agg(times=fs.distinct("due"))
+    records = [{"at": 0, "due": local(INSTANTS[3])} for local in (with_zoneinfo, with_pandas)]
+    assert [pane.value for pane in query.run(records)] == [{"times": 1}]
+
+
 @pytest.mark.parametrize("saved", [INSTANTS[:2], INSTANTS[2:]], ids=["first occurrence", "second occurrence"])
 def test_distinct_continues_a_state_with_unconverted_times(saved, monkeypatch):
     """Version 0.12.0 saved each time in its own zone. No time counts twice after the upgrade."""
@@ -101,7 +119,8 @@ def test_replace_accepts_the_skipped_hour():
     """An hourly job adds hours to local midnight. From 02:00 to 03:00 is an empty period when summer time begins."""
     two, three = (datetime(2026, 3, 29, hour, tzinfo=BERLIN) for hour in (2, 3))
     with fs.Table(":memory:", "results") as table:
-        table.replace([], between=(two, three))
+        for start in two, two.replace(minute=45):
+            table.replace([], between=(start, three))
         for period in (three, two), (three, three):
             with pytest.raises(ValueError, match="later end"):
                 table.replace([], between=period)
