@@ -217,6 +217,7 @@ def test_the_message_after_a_time_does_not_move_it(rest, options, merge) -> None
     assert merge("--no-prefix", *options, db=lines[:1], web=lines[1:])[:2] == (0, text_of(lines))
 
 
+@pytest.mark.parametrize("options", [[], ["--time-format", "%F %T %z"]])
 @pytest.mark.parametrize(
     "written",
     [
@@ -232,7 +233,7 @@ def test_the_message_after_a_time_does_not_move_it(rest, options, merge) -> None
         "12:20:01 +00:20 INFO",
     ],
 )
-def test_the_field_after_an_offset_is_not_its_minutes(written, merge) -> None:
+def test_the_field_after_an_offset_is_not_its_minutes(written, options, merge) -> None:
     """PostgreSQL can write a colon and an address, a process id or a code after ``-03``. Real minutes still count."""
     lines = ["2026-03-01 12:00:00 Z first", f"2026-03-01 {written} second", "2026-03-01 12:00:02 Z third"]
-    assert merge("--no-prefix", db=lines[1:2], web=lines[::2])[:2] == (0, text_of(lines))
+    assert merge("--no-prefix", *options, db=lines[1:2], web=lines[::2])[:2] == (0, text_of(lines))
