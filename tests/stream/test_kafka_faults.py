@@ -373,5 +373,5 @@ def test_a_reader_has_metrics_only_once_it_has_joined(monkeypatch):
     cluster.send(1, key="a")
     listed = []
     cluster.at_poll = lambda: listed.append(len(_reader.readers))
-    list(cluster.results(fs.Stream().window(fs.Tumbling(10)).agg(n=fs.count()), 1))
+    list(cluster.results(STREAM.window(fs.Tumbling(10)).agg(n=fs.count()), 1))
     assert (listed[0], listed[-1]) == (0, 1)
