@@ -1,0 +1,7 @@
+"""The fuzz targets for Rust."""
+
+NAMES = []
+
+
+class RustTarget:
+    pass
