@@ -53,7 +53,7 @@ def fuzz(options, target):
 
 
 def main():
-    known = {name: PythonTarget for name in targets.NAMES} | dict.fromkeys(rust.NAMES, rust.RustTarget)
+    known = dict.fromkeys(targets.NAMES, PythonTarget) | dict.fromkeys(rust.NAMES, rust.RustTarget)
     parser = argparse.ArgumentParser(prog="./check fuzz", description=__doc__)
     parser.add_argument("names", nargs="*", metavar="TARGET", help=f"any of {', '.join(known)}. The default is all")
     parser.add_argument("--seconds", type=int, default=90, help="how long to fuzz each target (default: 90)")

@@ -25,3 +25,11 @@ all_system_calls() {
   all_installed
   run_pytest all_system_calls "$bin/python" tests/system_calls --campaign --capture=no
 }
+
+# Fuzzes each parser. With the default of 90 s for each target, two cores need less than 20 minutes.
+fuzz() {
+  all_installed
+  uv pip install --python "$home/venv" atheris coverage
+  say 'fuzz: the parsers, with feedback from coverage'
+  "$bin/python" -m tests.fuzz ${fuzz_arguments[@]+"${fuzz_arguments[@]}"} | tee "$results/fuzz.txt"
+}

@@ -4,7 +4,7 @@ A target calls a parser directly, and opens no socket. Its module defines these 
 
 - ``check(data)`` raises an exception if these bytes break the promise.
 - ``seeds()`` yields valid inputs, which it takes from our own samples.
-- ``PARSERS`` lists the parser's files within the package, as glob patterns. The report shows which share of their lines was reached.
+- ``PARSERS`` lists the parser's files within the package, as glob patterns. The report covers their lines.
 - ``MAX_LENGTH`` is the greatest length of an input, in bytes.
 - ``IS_JSON`` is true if the inputs contain JSON, whose values the fuzzer then also replaces as a whole.
 """
