@@ -24,6 +24,8 @@ SELECT_OTHER_RUNS: Final = (
 CLAIM: Final = """INSERT INTO flocktime_progress (table_name, partition, updated_at, records, late, bad, run, token)
     VALUES (:name, :partition, CURRENT_TIMESTAMP, 0, 0, 0, :run, :token)
     ON CONFLICT (table_name, partition) DO UPDATE SET token = :token"""
+UNDO_CLAIM: Final = """UPDATE flocktime_progress SET token = :previous
+    WHERE table_name = :name AND partition = :partition AND token = :token"""
 #: The partitions of a transaction. The range can also contain other partitions, whose rows the caller ignores.
 _IN_RANGE: Final = "table_name = :name AND partition BETWEEN :first AND :last"
 LOAD: Final = f"""SELECT partition, details, position, state FROM flocktime_progress LEFT JOIN flocktime_checkpoints

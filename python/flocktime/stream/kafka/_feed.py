@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import json
+import time
 from collections.abc import Callable, Iterable, Iterator, Mapping
 from contextlib import suppress
 from dataclasses import replace
@@ -97,6 +98,18 @@ class MessageFeed:
                     yield from self._close_due_windows()
             yield from self._close_due_windows()
 
+    def check_timestamp(self, message: Any) -> None:
+        """Refuse a timestamp that the log clock cannot reach. Continuing would make all later records late."""
+        ms = message.timestamp()[1]
+        if not self.timing.can_convert(ms):
+            # These are the classes that the conversion itself raises, so programs may catch them.
+            kind = ValueError if self.engine.unit is None else OverflowError
+            raise kind(
+                f"the message at offset {message.offset()} of partition {message.partition()} has the timestamp {ms}, but dates "
+                "end with the year 9999. Make its producer send milliseconds. To continue, pass "
+                f"max_timestamps=[({message.partition()}, {message.offset()}, {int(time.time() * 1000)})] to results"
+            )
+
     def note_aside(self, aside: Aside, offset: int) -> None:
         """Update the feed's state for an aside of the message at ``offset``.
 
@@ -129,6 +142,7 @@ class MessageFeed:
             ms = message.timestamp()[1]
             if ms > self.clock and not (limits and limits.exclude(message)):
                 if ms >= marks.next_ms:
+                    self.check_timestamp(message)
                     marks.add(ms, message.offset(), self.clock)
                 self._earlier_record_clock = self.record_clock
                 self.record_clock = ms

@@ -2,8 +2,9 @@
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 
+from flocktime.stream._saving.damage import Damage, DamagedState
 from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
 from flocktime.stream.kafka._member import Member
 from flocktime.stream.kafka._outcomes import RecordsDeleted
@@ -22,10 +23,21 @@ class Group:
         """The committed offsets of these partitions. An offset of an earlier topic with the same name is ignored."""
         found = {}
         for each in self._member.committed(numbers):
-            metadata = OffsetMetadata.parse(each.metadata, f"{self.topic.name}[{each.partition}]")
+            try:
+                metadata = OffsetMetadata.parse(each.metadata, f"{self.topic.name}[{each.partition}]")
+            except Damage as damage:
+                raise self._damaged(each.partition, damage) from None
             if each.offset >= 0 and (metadata is None or metadata.topic_id == self.topic.id):
                 found[each.partition] = CommittedOffset(each.offset, each.leader_epoch, metadata)
         return found
+
+    def check_times(self, offsets: dict[int, CommittedOffset], can_convert: Callable[[int], bool]) -> None:
+        """Raise ``DamagedState`` if one of the group's offsets has a time that the query cannot represent."""
+        for number, committed in offsets.items():
+            try:
+                committed.check_times(can_convert)
+            except Damage as damage:
+                raise self._damaged(number, damage) from None
 
     def check_losses(self, own_offsets: dict[int, int]) -> None:
         """Raise ``RecordsDeleted`` if the next offset of any partition is not in its log.
@@ -51,7 +63,19 @@ class Group:
         numbers = sorted(losses)
         what = "; ".join(f"{topic.name}[{number}] {losses[number]}" for number in numbers)
         return RecordsDeleted(
-            f"{what}. To continue with what Kafka has, stop all members and run: "
+            f"{what}. To continue with what Kafka has, stop all members and run: {self._reset_command(numbers)}"
+        )
+
+    def _damaged(self, number: int, damage: Damage) -> DamagedState:
+        return DamagedState(
+            f"the commit of the group {self.name!r} for {self.topic.name}[{number}] is damaged: {damage}. "
+            "To compute the partition's results again from its oldest message, which omits all windows that began earlier, "
+            f"stop all members and run: {self._reset_command([number])}"
+        )
+
+    def _reset_command(self, numbers: list[int]) -> str:
+        topic = self.topic
+        return (
             f"kafka-consumer-groups.sh --bootstrap-server {topic.servers} --group {self.name} "
             f"--topic {topic.name}:{','.join(map(str, numbers))} --reset-offsets --to-earliest --execute"
         )

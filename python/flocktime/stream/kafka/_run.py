@@ -210,6 +210,7 @@ class PartitionRun:
                 yield from self.pass_to(end)
                 return
         if not self.is_whole and self._gap.last_start is None:
+            self.feed.check_timestamp(messages[0])
             self._begin_after(self._estimate_before(messages[0].timestamp()[1]))
         output = Output(self.feed.engine.windows, BATCH)
         if self.position < end:

@@ -27,6 +27,8 @@ CALENDAR_S: Final = {"day": 172_800, "week": 691_200, "month": 2_764_800}
 #: ``SessionMarks`` periodically searches for the oldest session, to learn how far back a restart must read. Each search visits
 #: all sessions, so searches are separated by at least this fraction of ``lateness``.
 SEARCH_PAUSE: Final = 0.1
+#: The timestamps whose windows ``datetime`` can represent, from the year 2 to November 9999.
+_DATES_MS: Final = range(-62_104_060_800_000, 253_397_030_400_000)
 
 
 class Timing:
@@ -47,8 +49,13 @@ class Timing:
         self.lead_ms = math.ceil(1000 * cast("float", stream.max_lead))
         self.wait_ms = margin_ms - self.lead_ms
         self.moment = moment_converter(stream.unit)
+        self._uses_dates = stream.unit is None or isinstance(getattr(query.windowed.window, "size", None), str)
         self._scale = engine.scale
         self._windows = engine.windows
+
+    def can_convert(self, ms: int) -> bool:
+        """Whether the query can represent the windows of a timestamp."""
+        return not self._uses_dates or ms + self.lead_ms in _DATES_MS
 
     def ticks(self, ms: int) -> Any:
         """Convert a timestamp to ticks."""
