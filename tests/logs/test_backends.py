@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from flocktime import Timestamp
-from flocktime._logs.places import NO_KEY, START, Place, is_traceback, timestamps_in
+from flocktime._logs.places import NO_KEY, START, UNKNOWN, Place, is_traceback, timestamps_in
 from tests.parity.backends import core, fallback
 from tests.reach import sometimes
 from tests.stamps import NOW_US
@@ -54,17 +54,29 @@ PLACES = [
 @settings(max_examples=1_500)
 @given(TEXTS | OBJECTS)
 def test_a_shortcut_agrees_with_the_rules(text: str) -> None:
-    """A key that the shortcut finds is the one in that place, and it overlooks no line that has a timestamp."""
+    """A key that the shortcut finds is the one in that place, and it overlooks no line that has a timestamp.
+
+    Both backends have the same shortcut.
+    """
     line = text.encode()
     found = timestamps_in(line.decode("latin-1"))
     for place in PLACES:
         key, undecided = core.keys_in_place(line, *place.described())
+        assert fallback.keys_in_place(line, *place.described()) == (key, undecided)
         sometimes(key != NO_KEY, "the shortcut finds a key")
         sometimes(key == NO_KEY and found, "the shortcut leaves a timestamp to the rules")
         if key != NO_KEY:
             assert (key, is_traceback(text)) == (found.get(place), False), place
         elif found:
-            assert undecided == [(0, line)] == fallback.keys_in_place(line, *place.described())[1]
+            assert undecided == [(0, line)]
+
+
+@pytest.mark.parametrize("place", [UNKNOWN, *PLACES], ids=str)
+def test_both_backends_leave_the_same_lines_to_the_rules(place: Place) -> None:
+    """What ``merge`` learns depends on those lines. A longer hexadecimal word that begins like a timestamp is not among them."""
+    layouts = ["{} a", "{}abc a", "INFO [{}] a", "a {}", "7 flocktime={}", '{{"flocktime": "{}"}}', "KeyError: {}"]
+    block = "\n".join(layout.format(stamp) for layout in layouts for stamp in (*STAMPS, Timestamp.MIN)).encode()
+    assert fallback.keys_in_place(block, *place.described()) == core.keys_in_place(block, *place.described())
 
 
 @given(st.lists(st.tuples(st.sampled_from([NO_KEY, b"1" * 32, b"a" * 32]), st.binary(max_size=5)), min_size=1))

@@ -9,16 +9,26 @@ from __future__ import annotations
 
 _KEY = 32
 _NO_KEY = b" " * _KEY
+_ZERO_KEY = b"0" * _KEY
 
 
-def keys_in_place(block: bytes, _kind: str, _name: str, _number: int, /) -> tuple[bytes, list[tuple[int, bytes]]]:
+def keys_in_place(block: bytes, kind: str, name: str, number: int, /) -> tuple[bytes, list[tuple[int, bytes]]]:
     """Look for a timestamp at the same ``Place`` in each line. The last three arguments come from ``Place.described()``.
 
-    Return a column of the keys found, and ``(index, line)`` for each line that the caller must still parse. This backend has no
-    fast path, so it returns a blank column and every line that may contain a timestamp.
+    Return a column of the keys found, and ``(index, line)`` for each line that the caller must still parse. These are the lines
+    that contain a timestamp, but not certainly in that place.
     """
-    lines = block.split(b"\n")
-    return _NO_KEY * len(lines), [(index, line) for index, line in enumerate(lines) if b"Z_" in line or b"00" in line]
+    from flocktime._pure.log_places import first_timestamp, key_in_place  # Imported late, because it needs ``re``.
+
+    column, undecided = [], []
+    for index, line in enumerate(block.split(b"\n")):
+        key = key_in_place(line, kind, name, number)
+        if key is None or key == _ZERO_KEY:
+            key = _NO_KEY
+            if first_timestamp(line) is not None:
+                undecided.append((index, line))
+        column.append(key)
+    return b"".join(column), undecided
 
 
 def keyed_lines(block: bytes, column: bytes, first: bytes, prefix: bytes, /) -> bytes:
