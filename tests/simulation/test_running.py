@@ -29,6 +29,7 @@ def test_invalid_seeds(seed: int) -> None:
         (b"\xff\xfe{}", "not JSON"),
         (b"[1]", "must be a JSON object, is list"),
         (b"[" * 100_000, "JSON"),
+        pytest.param(b'{"seconds": ' + b"9" * 5_000 + b"}", "a number has more than 4,300 digits", id="long number"),
     ],
 )
 def test_invalid_files(tmp_path: Path, content: bytes, message: str) -> None:
@@ -38,6 +39,21 @@ def test_invalid_files(tmp_path: Path, content: bytes, message: str) -> None:
     with pytest.raises(ScenarioError, match=message) as raised:
         read_scenario(path)
     assert str(path) in str(raised.value)
+
+
+def test_the_rounds_of_a_synchronous_run_are_limited() -> None:
+    """Each round keeps a sample, whatever ``sample_every_s`` is, so millions of rounds would take gigabytes."""
+    scenario = {"nodes": 3, "seconds": 500_001, "sample_every_s": 100, "synchronous": {"strides": [1]}}
+    with pytest.raises(ScenarioError, match=r"synchronous rounds\): must be from 1 to 500000, got 500001"):
+        simulate(scenario, progress=lambda _: pytest.fail("the run has started"))
+
+
+@pytest.mark.slow
+def test_the_messages_in_flight_are_limited() -> None:
+    """Heavy traffic on a slow network ends the run with advice, before it exhausts the memory."""
+    network = {"delay": {"jitter": {"base_us": 1e8}}}
+    with pytest.raises(ScenarioError, match=r"more than 5000000 messages are in flight.*reduce traffic"):
+        simulate({"nodes": 5, "seconds": 12, "traffic": {"messages_per_s": 100_000}, "network": network})
 
 
 @pytest.mark.parametrize("name", ["/dev/zero", "."])

@@ -20,6 +20,8 @@ use crate::synchronous;
 
 /// The number of other members that a member is told of.
 const CONTACTS: usize = 256;
+/// The limit on the events in the queue, which then take about 1 GB. Only messages in flight can be so many.
+const MAX_EVENTS: usize = 5_000_000;
 
 pub(crate) struct Engine<'a> {
     pub(crate) scenario: &'a Scenario,
@@ -42,7 +44,7 @@ pub(crate) struct Engine<'a> {
 ///
 /// # Errors
 ///
-/// If `progress` has stopped it.
+/// If `progress` has stopped it, or if too many messages are in flight.
 pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(f64) -> bool) -> Result<Outcome, String> {
     if let Some(overlay) = &scenario.synchronous {
         return synchronous::run(scenario, overlay, seed, progress);
@@ -54,6 +56,13 @@ pub fn run(scenario: &Scenario, seed: u64, progress: &mut dyn FnMut(f64) -> bool
         engine.now_ns = at_ns;
         let is_sample = matches!(event, Event::Sample(_));
         engine.process(event);
+        if engine.queue.waiting() > MAX_EVENTS {
+            return Err(format!(
+                "more than {MAX_EVENTS} messages are in flight at simulated second {:.1}: \
+                 reduce traffic.messages_per_s, nodes or network.delay",
+                at_ns as f64 / 1e9
+            ));
+        }
         if is_sample && !progress(at_ns as f64 / end_ns as f64) {
             return Err(format!("stopped at simulated second {}", at_ns as f64 / 1e9));
         }

@@ -58,6 +58,11 @@ impl Queue {
         self.scheduled += 1;
     }
 
+    /// The number of events that wait for their time.
+    pub(crate) fn waiting(&self) -> usize {
+        self.events.len()
+    }
+
     /// The next event, if it happens until `end_ns`.
     pub(crate) fn pop(&mut self, end_ns: i64) -> Option<(i64, Event)> {
         let next = self.events.first_entry().filter(|next| next.key().0 <= end_ns)?;

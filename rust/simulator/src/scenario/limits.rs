@@ -8,6 +8,8 @@ use crate::network::Delay;
 use crate::synchronous::Synchronous;
 
 const MAX_SAMPLES: f64 = 100_000.0;
+/// A synchronous run takes a sample after each round, whatever `sample_every_s` is. So many samples take about 1 GB in Python.
+const MAX_ROUNDS: f64 = 500_000.0;
 /// Five weeks.
 const MAX_SECONDS: f64 = 3_000_000.0;
 const MAX_LIST: f64 = 1_000.0;
@@ -128,6 +130,7 @@ impl Scenario {
         if self.churn.is_some() || !self.partitions.is_empty() || !self.faults.is_empty() {
             return Err(invalid("synchronous", "cannot be combined with churn, partitions or faults"));
         }
+        within("seconds (synchronous rounds)", self.seconds, (1.0, MAX_ROUNDS))?;
         let others = f64::from(self.nodes - 1);
         match peers {
             Synchronous::RandomPeers(count) => within("synchronous.random_peers", (*count).into(), (1.0, others)),
