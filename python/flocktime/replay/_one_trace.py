@@ -9,7 +9,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from flocktime.replay._viewers import VIEWERS, for_viewer
-from flocktime.replay.formats.json_documents import documents, valid_escapes
+from flocktime.replay.formats.json_documents import _refusing_deep_nesting, documents, valid_escapes
 from flocktime.replay.formats.json_spans import WITHOUT_SPANS
 from flocktime.replay.formats.span_fields import SpanReader, is_span
 from flocktime.replay.formats.text import encoding
@@ -31,6 +31,7 @@ class OneTrace:
         self._written = self._id[-16:].lstrip("0"), in_base64, in_base64.replace("+", "-").replace("/", "_")
         self._found: dict[str, list[Any]] = {}
 
+    @_refusing_deep_nesting()
     def write(self, data: bytes) -> None:
         """Collect the spans of the trace from ``data``, which must consist of complete JSON documents."""
         text = valid_escapes(data.decode(*encoding(data)))
@@ -42,6 +43,7 @@ class OneTrace:
                     if not isinstance(document.value, LogError):
                         self._add(json.loads(part[document.start : document.end], strict=False))
 
+    @_refusing_deep_nesting()
     def document(self, viewer: str | None = None) -> bytes:
         """Return the collected spans as one JSON document.
 

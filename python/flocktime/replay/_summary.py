@@ -191,6 +191,8 @@ class _Edges(Lines):
         # The processes in the unusual traces. They are tracked separately, because ``_odd`` lacks a process if none of its spans
         # has a start time.
         self._seen = set[int]()
+        # The same, including the processes that have no event with a time. They are not listed, but affect the others' names.
+        self._mentioned = set[int]()
         #: The edge statistics. Each key is (cause, effect, index in ``KINDS``), and each value is (smallest wall-time difference,
         #: counts). ``counts[0]`` is the number of edges. ``counts[i + 1]`` is the number of edges that are inverted by more than
         #: ``_UNITS_US[i]``.
@@ -212,6 +214,7 @@ class _Edges(Lines):
         self._odd.include(recording.evidence, {})
         self._events += len(events)
         self._seen.update(map(int, recording.processes))
+        self._mentioned.update(int(span.service) for span in spans)
         self._notes.update(notes)
         for edge in recording.edges:
             cause, effect = events[edge.cause], events[edge.effect]
@@ -230,10 +233,12 @@ class _Edges(Lines):
         for key, tally in read.tallies.items():
             self._add(key, *tally)
         seen = self._seen.union(read.processes)
-        names = process_names(origin for origin, number in self.names.items() if number in seen)
+        mentioned = seen | self._mentioned
+        all_names = process_names(origin for origin, number in self.names.items() if number in mentioned)
+        names = {origin: name for origin, name in all_names.items() if self.names[origin] in seen}
         named = {self.names[origin]: name for origin, name in names.items()}
         evidence = self._evidence(read, named)
-        assign_clocks(evidence, names)
+        assign_clocks(evidence, all_names)
         if self._messages is not None:
             self._hand_over(self._messages, read, named)
         found = Summary("OTLP", sorted(names.values()), self._events + read.events, names=names, evidence=evidence)

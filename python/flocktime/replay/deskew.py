@@ -54,11 +54,11 @@ from flocktime.replay._summary import summary_of
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats._moving import move
 from flocktime.replay.formats._otlp_lines import Lines
-from flocktime.replay.formats.json_documents import added_by_escapes, documents, valid_escapes
+from flocktime.replay.formats.json_documents import _refusing_deep_nesting, added_by_escapes, documents, valid_escapes
 from flocktime.replay.formats.json_spans import Place, places
 from flocktime.replay.formats.span_fields import Fields, SpanReader, restore_ends
 from flocktime.replay.formats.text import FilePath, OnRead, contents, encoding, files_of
-from flocktime.replay.recording import Limits, LogError
+from flocktime.replay.recording import Limits, LogError, printable
 from flocktime.replay.spans import Span, _named_processes, record
 
 __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
@@ -67,6 +67,7 @@ __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
 Output: TypeAlias = Callable[[bytes], object]
 
 _INDENTED: Final = re.compile(r"[\[{](\r?\n)([ \t]+)")
+_SURROGATE: Final = re.compile(r"[\ud800-\udfff]")
 
 
 @dataclass(slots=True)
@@ -134,6 +135,7 @@ class Correction:
         else:
             output(self.corrected(b"".join(contents(path, -1, on_read))))
 
+    @_refusing_deep_nesting()
     def corrected(self, data: bytes) -> bytes:
         """Return the JSON documents in ``data`` with corrected times. If no clock is wrong, ``data`` is returned unchanged."""
         if not self.offsets.moves:
@@ -182,6 +184,10 @@ def _dumped(value: Any, source: str) -> str:
         separators=("," if indent or ", " not in source else ", ", spaces[1] if spaces else ": "),
         ensure_ascii=source.isascii(),
     )
+    if not text.isascii():
+        # A surrogate in ``source`` stands for an invalid byte, and is written back as that byte. Any other was escaped.
+        invalid_bytes = set(_SURROGATE.findall(source))
+        text = _SURROGATE.sub(lambda found: found[0] if found[0] in invalid_bytes else printable(found[0]), text)
     return text.replace("\n", indent[1]) if indent else text
 
 

@@ -195,7 +195,7 @@ impl<'a> Written<'a> {
         let mut traits = String::with_capacity(64);
         traits.extend([char::from_digit(self.kind, 10)?, '\0', char::from_digit(self.status.code, 10)?]);
         traits.extend(["\0", prefix]);
-        let mut moved_ns = 0;
+        let mut moved_ns = 0_i64;
         for Attribute { key, value } in self.attributes.iter().flatten() {
             if *key == MARK || matters(key, self.kind) {
                 let text = match serde_json::from_str(value.get()).ok()? {
@@ -204,13 +204,13 @@ impl<'a> Written<'a> {
                     Value::BoolValue(flag) => flag.to_string().into(),
                 };
                 if *key == MARK {
-                    moved_ns = text.parse().ok()?;
+                    moved_ns = text.parse().ok().filter(|ns: &i64| ns % 1000 == 0)?; // flocktime moves by whole microseconds
                 } else {
                     traits.extend(["\0", key, "\0", without_path(&text)]);
                 }
             }
         }
-        let mut times_us = self.times().map(|digits| Some((nanoseconds(digits)? - moved_ns).div_euclid(1000)));
+        let mut times_us = self.times().map(|digits| recorded_us(digits, moved_ns));
         let (start_us, end_us) = (times_us.next()??, times_us.next()??);
         let mut events = Vec::with_capacity(self.events.len());
         for (event, at_us) in self.events.iter().zip(times_us) {
@@ -228,8 +228,7 @@ impl<'a> Written<'a> {
             is_moved: moved_ns != 0,
             ..Span::default()
         };
-        let is_valid = |us: i64| (1..=LATEST_US).contains(&us);
-        let is_complete = span.id != 0 && span.trace != (0, 0) && is_valid(start_us) && is_valid(end_us);
+        let is_complete = span.id != 0 && span.trace != (0, 0);
         is_complete.then_some((span, traits))
     }
 }
@@ -237,6 +236,12 @@ impl<'a> Written<'a> {
 /// A time as it is written. 0 is written for a missing one.
 pub(crate) fn nanoseconds(digits: &str) -> Option<i64> {
     digits.parse().ok().filter(|ns| *ns > 0 && !digits.starts_with('+'))
+}
+
+/// A time as it was recorded, before a correction moved it. `None` if it is out of range.
+fn recorded_us(digits: &str, moved_ns: i64) -> Option<i64> {
+    let us = nanoseconds(digits)?.checked_sub(moved_ns)?.div_euclid(1000);
+    (1..=LATEST_US).contains(&us).then_some(us)
 }
 
 /// An URL without its path, which varies; any other text as it is.

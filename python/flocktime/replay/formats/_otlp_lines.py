@@ -156,7 +156,7 @@ class Lines:
     def process(self, resource: str) -> int | None:
         """Return the number of the process that a JSON resource describes, or ``None`` if Python must parse the line."""
         reader = SpanReader()
-        with suppress(ValueError):  # ``json`` rejects an integer with too many digits.
+        with suppress(ValueError, RecursionError):  # An integer has too many digits, or a value is nested too deeply.
             value = json.loads(resource)
             if not isinstance(value, dict):
                 return None
@@ -229,8 +229,8 @@ class Lines:
             parent=int(span.parent or "0", 16),
             start_us=start_us,
             end_us=end_us,
-            name=span.name,
-            events=span.annotations,
+            name=_encodable(span.name),
+            events=[(at_us, _encodable(text)) for at_us, text in span.annotations],
             process=self._process_number(span),
             called=self._called(span),
             kind=self.kind(span),
@@ -252,6 +252,14 @@ class Lines:
 
     def _number(self, name: Hashable) -> int:
         return self.names.setdefault(name, len(self.names))
+
+
+def _encodable(text: str) -> str:
+    """Escape lone surrogates, because the compiled core accepts only text that UTF-8 can encode.
+
+    JavaScript writes a lone surrogate when a program cuts a string in the middle of an emoji.
+    """
+    return text if text.isascii() else text.encode(errors="backslashreplace").decode()
 
 
 def _is_download(line: bytes) -> bool:

@@ -9,6 +9,7 @@ import json
 import re
 from collections import Counter
 from collections.abc import Callable, Iterator
+from contextlib import contextmanager
 from typing import Any, Final, NamedTuple, TypeAlias
 
 from flocktime.replay.recording import LogError, quoted
@@ -135,6 +136,15 @@ def added_by_escapes(text: str) -> list[int]:
     return [end + number for number, end in enumerate(invalid)]
 
 
+@contextmanager
+def _refusing_deep_nesting() -> Iterator[None]:
+    """Raise ``LogError`` if a document could be read, but is nested too deeply to be searched or written again."""
+    try:
+        yield
+    except RecursionError:
+        raise LogError("a JSON value is nested too deeply to be written: remove it from the file") from None
+
+
 def documents(pieces: Iterator[str], keep: Hook | None = None) -> Iterator[Document]:
     """Read each document in a text.
 
@@ -253,9 +263,10 @@ class JsonText:
                 try:
                     value = self._decoder.decode(_with_lines(source, self.line))
                 # If a string contains a raw line break, ``_OBJECT`` can match a brace inside that string. The inserted line
-                # number then breaks the JSON, so decode the original text instead.
-                except ValueError:
-                    value = self._decoder.decode(source)
+                # number then breaks the JSON, so decode the original text instead. Do so too if the text is nested so deeply
+                # that only ``raw_decode`` has enough of the stack left.
+                except (ValueError, RecursionError):
+                    value, _ = self._decoder.raw_decode(source)
             self._go(end)
             return value
 

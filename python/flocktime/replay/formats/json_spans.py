@@ -182,4 +182,7 @@ def _span(place: Place, convert: Convert) -> Span:
     if is_log_line(place.value):
         has_traces = not place.value.keys() & {"level", "message", "msg"} and SPAN_ID.search(" ".join(place.value))
         raise LogError(OTHER_SPANS if has_traces else LOG_LINE, place.line)
-    return convert(place.value, place.line, place.process)
+    try:
+        return convert(place.value, place.line, place.process)
+    except RecursionError:  # The decoder has accepted the value, but ``str`` needs a little more of the stack.
+        raise LogError("a value of the span is nested too deeply", place.line) from None
