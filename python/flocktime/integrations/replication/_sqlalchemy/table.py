@@ -20,7 +20,13 @@ from flocktime.integrations.replication import _rules
 from flocktime.integrations.replication._batch import SENT_ROWS, Column, ReplicationError
 from flocktime.integrations.replication._catalogue import DEPENDENTS, GENERATED
 from flocktime.integrations.replication._rules import POSITION, VERSION, Holder, Reference, Row
-from flocktime.integrations.replication._sqlalchemy.savepoints import can_roll_back, is_refusal, savepoint
+from flocktime.integrations.replication._sqlalchemy.savepoints import (
+    all_or_nothing,
+    can_roll_back,
+    is_refusal,
+    lock_sqlite,
+    savepoint,
+)
 from flocktime.integrations.replication._sqlalchemy.unique import uniques_of
 from flocktime.integrations.sqlalchemy import TimestampType
 
@@ -34,6 +40,7 @@ class SessionTable:
     """A replicated table in the database of a session. ``_rules.Table`` describes the methods."""
 
     integrity_error: type[Exception] = sa.exc.IntegrityError
+    value_errors: tuple[type[Exception], ...] = (sa.exc.DataError,)
 
     def __init__(self, session: Session, mapper: Any) -> None:
         self._session, self._mapper = session, mapper
@@ -79,6 +86,13 @@ class SessionTable:
         self._session.flush()  # before the savepoint, whose rollback must not undo the changes of the caller
         return savepoint(self._connection())
 
+    def all_or_nothing(self) -> AbstractContextManager[bool]:
+        connection = self._connection()
+        if not can_roll_back(connection):
+            lock_sqlite(connection, self._table)  # SQLite's driver begins its transaction only at a write.
+        self._session.flush()
+        return all_or_nothing(connection)
+
     def is_refusal(self, error: Exception) -> bool:
         return is_refusal(error)
 
@@ -90,7 +104,7 @@ class SessionTable:
         return self._execute(sa.select(self._sync.c.position).where(self._sync.c.source == source)).scalar() or 0
 
     def lock_position(self, source: str) -> None:
-        self._execute(self._insert_or_lock(self._sync), {"source": source, "position": 0})
+        self._execute(_insert_or_lock(self._sync, self.vendor), {"source": source, "position": 0})
 
     def move_position(self, source: str, old: int, new: int) -> None:
         stored = self._sync.c
@@ -133,7 +147,13 @@ class SessionTable:
         return {each: each for each in self._table.c if isinstance(each.type, sa.DateTime)}
 
     def read(self, after: int, until: int, limit: int) -> Sequence[Sequence[Any]]:
-        query = sa.select(self._table).where(self._position > after, self._position <= until)
+        return self._between([self._table], after, until, limit)
+
+    def keys_between(self, after: int, until: int, limit: int) -> Sequence[Any]:
+        return self._between(self._raw_keys, after, until, limit)
+
+    def _between(self, selected: Sequence[Any], after: int, until: int, limit: int) -> Sequence[Any]:
+        query = sa.select(*selected).where(self._position > after, self._position <= until)
         return self._execute(query.order_by(self._position).limit(limit)).all()
 
     def read_keys(self, keys: Sequence[Any]) -> Sequence[Sequence[Any]]:
@@ -157,7 +177,7 @@ class SessionTable:
         return sa.or_(*(sa.and_(*(self._table.c[name] == row[name] for name in names)) for row in rows))
 
     def insert(self, rows: Sequence[Row], *, skip_existing: bool) -> None:
-        self._execute(self._insert_or_lock(self._table) if skip_existing else self._table.insert(), rows)
+        self._execute(_insert_or_lock(self._table, self.vendor) if skip_existing else self._table.insert(), rows)
 
     def update(self, rows: Sequence[Row]) -> None:
         # SQLAlchemy reserves the names of columns for its own parameters.
@@ -169,16 +189,6 @@ class SessionTable:
 
     def remove(self, row: Row) -> None:
         self._execute(self._table.delete().where(*(key == row[key.name] for key in self._key_columns)))
-
-    def _insert_or_lock(self, table: sa.Table) -> Any:
-        """Insert a row. If its key exists, lock that row and leave it unchanged."""
-        keys = list(table.primary_key)
-        unchanged = {keys[0].name: keys[0]}
-        if self.vendor == "mysql":
-            return mysql.insert(table).on_duplicate_key_update(unchanged)
-        insert = postgresql.insert(table) if self.vendor == "postgresql" else sqlite.insert(table)
-        last = list(table.c)[-1]  # not the key, because PostgreSQL would then also lock out the writers of child rows
-        return insert.on_conflict_do_update(index_elements=keys, set_={last.name: last}, where=sa.false())
 
     def references(self, *, enforced_only: bool = True) -> Sequence[Reference]:  # noqa: ARG002
         return [
@@ -248,6 +258,18 @@ class SessionTable:
         unmapped = [each["name"] for each in found if each["name"].lower() not in mapped]
         generated = self._ask_catalogue(GENERATED[self.vendor]) if unmapped else []
         return [name for name in unmapped if name not in generated]
+
+
+@lru_cache(maxsize=256)
+def _insert_or_lock(table: sa.Table, vendor: str) -> Any:
+    """Insert a row. If its key exists, lock that row and leave it unchanged."""
+    keys = list(table.primary_key)
+    unchanged = {keys[0].name: keys[0]}
+    if vendor == "mysql":
+        return mysql.insert(table).on_duplicate_key_update(unchanged)
+    insert = postgresql.insert(table) if vendor == "postgresql" else sqlite.insert(table)
+    last = list(table.c)[-1]  # not the key, because PostgreSQL would then also lock out the writers of child rows
+    return insert.on_conflict_do_update(index_elements=keys, set_={last.name: last}, where=sa.false())
 
 
 def references_to(parent: Any) -> list[Any]:

@@ -1,0 +1,127 @@
+"""A value that cannot be stored or sent on raises ``ReplicationError``, and changes nothing."""
+
+from __future__ import annotations
+
+import json
+import pickle
+from uuid import UUID
+
+import django.db
+import pytest
+import sqlalchemy as sa
+from sqlalchemy.orm import Session
+
+from flocktime.integrations.replication import ReplicationError
+from tests.orms.test_column_types import STORED
+
+BAD_KEY = UUID(int=2)
+
+
+def nested(depth):
+    value = []
+    for _ in range(depth - 1):
+        value = [value]
+    return value
+
+
+def batch_with(**cells):
+    """The second of three rows has these cells."""
+    batch = json.loads(STORED.read_bytes())
+    batch["rows"] = [batch["rows"][0] | {"id": str(UUID(int=number))} for number in (1, 2, 3)]
+    batch["rows"][1] |= cells
+    return batch
+
+
+def bad_cells(orm, engine_name):
+    cells = [("order", 2**63), ("tree", nested(200_000))]
+    if engine_name != "postgresql":
+        cells += [("span", 2**63)]
+    if engine_name != "sqlite":
+        cells += [("words", "x" * 41)]
+    if engine_name != "sqlite" or orm == "django":
+        cells += [("money", "1e12"), ("money", "999999999.9999"), ("money", "Infinity")]
+    if engine_name == "postgresql":
+        cells += [("words", "\0")]
+    if engine_name in ("mariadb", "mysql"):
+        cells += [("real", "NaN"), ("tree", nested(200))]
+    return cells
+
+
+def test_a_bad_value_changes_nothing(new_site, orm, engine_name) -> None:
+    """The error names the column. The caller's transaction can still commit its own writes, and no row of the batch."""
+    site = new_site()
+    for number, (column, value) in enumerate(bad_cells(orm, engine_name)):
+        with site.transaction():
+            site.put(str(number), "own")
+            with pytest.raises(ReplicationError, match=f"samples.{column} cannot be"):
+                site.apply(batch_with(**{column: value}), "eu", "Sample")
+        assert len(site.notes()) == number + 1
+        assert site.sql("SELECT id FROM samples") == []
+        assert site.cursor("eu", "Sample") == 0
+
+
+def test_pull_copies_the_other_tables(new_site, open_site, orm) -> None:
+    """The error names the row."""
+    sender, receiver = open_site(orm, "sqlite"), new_site()
+    sender.put("a", "arrives")
+
+    def fetch(model, since):
+        return batch_with(order=2**63) if model.__name__ == "Sample" else sender.fetch(model, since)
+
+    with pytest.raises(ReplicationError, match=f"samples.order cannot be {2**63} in the row {BAD_KEY}"):
+        receiver.pull_tables(["Sample", "Note"], fetch, "eu")
+    assert receiver.notes() == {"a": "arrives"}
+
+
+def test_the_error_keeps_the_type_of_the_orm(open_site, orm) -> None:
+    """Programs catch ``DataError``, and task queues pickle it."""
+    with pytest.raises((sa.exc.DataError, django.db.DataError)) as raised:
+        open_site(orm, "postgresql").apply(batch_with(words="x" * 41), model="Sample")
+    copy = pickle.loads(pickle.dumps(raised.value))
+    assert isinstance(copy, ReplicationError)
+    assert (type(copy), str(copy)) == (type(raised.value), str(raised.value))
+
+
+@pytest.mark.parametrize("engine_name", ["postgresql", "mariadb"])
+def test_a_driver_in_autocommit_mode(open_site, engine_name) -> None:
+    """It has no savepoints. Valid rows are stored, and the search for a bad value leaves no altered row."""
+    site = open_site("sqlalchemy", engine_name)
+    site.session = Session(sa.create_engine(site.url, connect_args={"autocommit": True}, poolclass=sa.NullPool))
+    with pytest.raises(ReplicationError, match="cannot be stored"):
+        site.apply(batch_with(order=2**63), model="Sample")
+    site.apply(batch_with(), model="Sample")
+    assert [row["order"] for row in site.changes(model="Sample")["rows"]] == [-(2**63)] * 3
+
+
+@pytest.mark.parametrize(
+    ("column", "value"), [("tree", nested(600)), ("money", "999999999.999")], ids=["tree", "money"]
+)
+def test_a_large_value_is_sent_on(open_site, orm, column, value) -> None:
+    """No limit is lower than necessary."""
+    site = open_site(orm, "sqlite")
+    site.apply(batch_with(**{column: value}), model="Sample")
+    assert site.changes(model="Sample")["rows"][1][column] == value
+
+
+def test_json_near_the_recursion_limit(open_site, orm) -> None:
+    """The deepest value that ``apply`` accepts can be sent on."""
+    site = open_site(orm, "sqlite")
+    for depth in range(1000, 800, -1):
+        try:
+            site.apply(batch_with(tree=nested(depth)), model="Sample")
+        except ReplicationError:
+            continue
+        break
+    assert len(site.changes(model="Sample")["rows"]) == 3
+
+
+def test_a_stored_row_that_cannot_be_loaded(open_site, orm) -> None:
+    """``changes`` names the row, and works again after the remedy in its message."""
+    site = open_site(orm, "sqlite")
+    site.apply(batch_with(), model="Sample")
+    site.sql("PRAGMA ignore_check_constraints = ON")  # Django lets SQLite check the JSON.
+    site.sql("UPDATE samples SET tree = :tree WHERE id = :key", tree="[" * 200_000 + "]" * 200_000, key=BAD_KEY.hex)
+    with pytest.raises(ReplicationError, match=r"the row \S*0002\S* of samples .* update\(\)"):
+        site.changes(model="Sample")
+    site.update("Sample", BAD_KEY, tree=[])
+    assert len(site.changes(model="Sample")["rows"]) == 3
