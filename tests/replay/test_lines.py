@@ -31,7 +31,7 @@ from flocktime.replay.formats.json_spans import Documents
 from flocktime.replay.spans import record
 from tests.interpreters import environment, run_python
 
-from .test_trace_formats import TEXTS
+from .formats import TEXTS
 
 if TYPE_CHECKING:
     from pathlib import Path
