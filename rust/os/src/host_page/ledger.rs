@@ -44,7 +44,15 @@ impl Ledger {
     /// Where timestamps begin after a crash of the machine: every timestamp ever issued is below this. `None` if neither record is
     /// readable.
     pub(super) fn beginning(&self) -> Option<u64> {
-        self.latest().map(|latest| if self.damaged().is_some() { latest.limit } else { latest.bound })
+        let latest = self.latest()?;
+        // Only another program writes a limit that is below the bound.
+        Some(if self.damaged().is_some() { latest.limit.max(latest.bound) } else { latest.bound })
+    }
+
+    /// Whether the records of another renewal can have higher sequence numbers. If the numbers wrapped around, a start would
+    /// resume at an old bound. Only another program writes so high a number.
+    pub(super) fn can_continue(&self) -> bool {
+        self.latest().is_none_or(|latest| latest.sequence.checked_add(2).is_some())
     }
 
     /// The slot of an unreadable record.
@@ -95,5 +103,13 @@ mod tests {
         assert_eq!(Ledger([Some(latest), Some(kept)]).written(), Some((9_000, 10)));
         assert_eq!(Ledger([None, Some(latest)]).written(), Some((1_000, 10)));
         assert_eq!(Ledger([None, None]).written(), None);
+    }
+
+    /// A start never resumes below the bound of the only readable record, whatever its limit is.
+    #[test]
+    fn a_low_limit_does_not_lower_the_beginning() {
+        let record =
+            Record { page: [1; 16], sequence: 8, bound: 30, limit: 20, written_us: 0, process: 0, memory: [0; 16] };
+        assert_eq!(Ledger([Some(record), None]).beginning(), Some(30));
     }
 }

@@ -126,6 +126,9 @@ impl HostPage {
         let _lock = lock(&live, timeout)?;
         let ledger = read()?; // again, because another process may have been writing
         ledger.beginning().ok_or(Fault::Damaged { what: "both records of the lease" })?;
+        if !ledger.can_continue() {
+            return Err(Fault::Damaged { what: "sequence number of the lease" });
+        }
         let restored = restored_at(modified, &ledger, self.lease);
         self.damaged_record = ledger.damaged();
         let is_lost = self.repair(&ledger, restored.unwrap_or(0));
