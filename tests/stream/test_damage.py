@@ -108,10 +108,10 @@ def test_a_timestamp_in_microseconds_raises_an_error_with_a_working_remedy(clust
     assert collector.counts() == [2]
 
 
-@pytest.mark.parametrize("time", [1e308, 10**400])
-def test_a_huge_time_is_a_bad_record_with_an_explanation(time):
+@pytest.mark.parametrize(("time", "unit"), [(1e308, "s"), (10**400, "s"), (10**400, None)])
+def test_a_huge_time_is_a_bad_record_with_an_explanation(time, unit):
     """JSON can contain numbers that overflow a float."""
-    run = fs.Stream(time="at", unit="s").window(fs.Tumbling(0.5)).agg(n=fs.count()).start()
+    run = fs.Stream(time="at", unit=unit).window(fs.Tumbling(0.5)).agg(n=fs.count()).start()
     [aside] = run.feed([{"at": time}])
     assert isinstance(aside.error, OverflowError)
     assert "too large for any unit" in str(aside.error)
