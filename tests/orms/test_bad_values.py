@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import json
 import pickle
+from pathlib import Path
 from uuid import UUID
 
 import django.db
@@ -12,7 +13,8 @@ import sqlalchemy as sa
 from sqlalchemy.orm import Session
 
 from flocktime.integrations.replication import ReplicationError
-from tests.orms.test_column_types import STORED
+
+STORED = Path(__file__).with_name("batch.json")
 
 BAD_KEY = UUID(int=2)
 
