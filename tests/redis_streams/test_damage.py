@@ -1,5 +1,6 @@
 """A damaged checkpoint, in Redis or in the table of ``follow``. Each test also follows the error's remedy."""
 
+import copy
 import shlex
 from types import SimpleNamespace
 
@@ -54,6 +55,7 @@ def test_a_damaged_checkpoint_stays_and_deleting_it_repairs_the_query(client, fi
     with pytest.raises(former, match=f"is damaged: .*{place}") as raised:
         list(source(client, last_id))
     assert isinstance(raised.value, fs.InvalidState)
+    assert isinstance(copy.copy(raised.value), former)
     assert checkpoint(client) == before
 
     client.execute_command(*shlex.split(str(raised.value).partition("run: redis-cli ")[2]))

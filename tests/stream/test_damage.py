@@ -8,7 +8,7 @@ import re
 import pytest
 
 import flocktime.stream as fs
-from tests.stream.kafka_cluster import START_MS, item
+from tests.stream.kafka_cluster import START_MS, Cluster, item
 from tests.stream.kafka_collector import both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401  # fixtures
 
 DATED = fs.Stream(max_delay=2).window(fs.Tumbling(60)).agg(n=fs.count())
@@ -29,6 +29,8 @@ def everything(collector):
         ("first 1 x", ValueError),
         (f"first {10**400}", OverflowError),
         (f"first {1000 * START_MS}", ValueError),
+        (f"first 1 1 {2**63} 1", OverflowError),
+        (f"first 0 0 0 -1 0 -1 0 {1000 * START_MS}", ValueError),
     ],
 )
 def test_damaged_metadata_changes_nothing_and_a_reset_repairs_it(cluster, collector, sink, fields, former):
@@ -115,3 +117,15 @@ def test_a_huge_time_is_a_bad_record_with_an_explanation(time, unit):
     [aside] = run.feed([{"at": time}])
     assert isinstance(aside.error, OverflowError)
     assert "too large for any unit" in str(aside.error)
+
+
+def test_the_last_day_of_9999_is_no_damage(monkeypatch):
+    """Producers use that day as a placeholder. The message is read, and a restart accepts the metadata that was committed."""
+    cluster = Cluster(monkeypatch)
+    cluster.send(1)
+    cluster.send((253_402_214_400_000 - START_MS) / 1000)
+    assert [pane.value for _, panes in cluster.results(DATED, 1) for pane in panes if pane.kind == "on-time"] == [
+        {"n": 1}
+    ]
+    assert "253402214400000" in cluster.commits[0][1]
+    list(cluster.results(DATED, 1))

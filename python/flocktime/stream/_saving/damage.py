@@ -33,6 +33,17 @@ class DamagedState(
         return DamagedState, self.args, vars(self)
 
 
+def damaged_state_like(kind: type[Exception], message: str) -> DamagedState:
+    """Return a ``DamagedState`` that is also of the class ``kind``, because programs may catch a client's own error."""
+
+    def reduce(error: DamagedState) -> tuple[Any, ...]:
+        return damaged_state_like, (kind, message), vars(error)
+
+    both = type(DamagedState.__name__, (kind, DamagedState), {"__module__": __name__, "__reduce__": reduce})
+    error: DamagedState = both(message)
+    return error
+
+
 def checked_field(stored: Mapping[str, Any], name: str, is_valid: Callable[[Any], object], expected: str) -> Any:
     """Return the value of a stored field. Raise ``Damage`` if the field is missing or invalid."""
     if name not in stored:

@@ -27,8 +27,10 @@ CALENDAR_S: Final = {"day": 172_800, "week": 691_200, "month": 2_764_800}
 #: ``SessionMarks`` periodically searches for the oldest session, to learn how far back a restart must read. Each search visits
 #: all sessions, so searches are separated by at least this fraction of ``lateness``.
 SEARCH_PAUSE: Final = 0.1
-#: The timestamps whose windows ``datetime`` can represent, from the year 2 to November 9999.
-_DATES_MS: Final = range(-62_104_060_800_000, 253_397_030_400_000)
+#: The timestamps that ``datetime`` can represent, from the year 2 to the end of 9999.
+_DATES_MS: Final = range(-62_104_060_800_000, 253_402_300_800_000)
+#: A calendar window also needs the date on which it ends, so these timestamps end with October 9999.
+_CALENDAR_MS: Final = range(_DATES_MS.start, 253_397_030_400_000)
 
 
 class Timing:
@@ -49,13 +51,15 @@ class Timing:
         self.lead_ms = math.ceil(1000 * cast("float", stream.max_lead))
         self.wait_ms = margin_ms - self.lead_ms
         self.moment = moment_converter(stream.unit)
-        self._uses_dates = stream.unit is None or isinstance(getattr(query.windowed.window, "size", None), str)
+        self._convertible_ms = _DATES_MS if stream.unit is None else None
+        if isinstance(getattr(query.windowed.window, "size", None), str):
+            self._convertible_ms = _CALENDAR_MS
         self._scale = engine.scale
         self._windows = engine.windows
 
     def can_convert(self, ms: int) -> bool:
         """Whether the query can represent the windows of a timestamp."""
-        return not self._uses_dates or ms + self.lead_ms in _DATES_MS
+        return self._convertible_ms is None or ms + self.lead_ms in self._convertible_ms
 
     def ticks(self, ms: int) -> Any:
         """Convert a timestamp to ticks."""
