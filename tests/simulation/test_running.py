@@ -43,8 +43,8 @@ def test_invalid_files(tmp_path: Path, content: bytes, message: str) -> None:
 
 def test_the_rounds_of_a_synchronous_run_are_limited() -> None:
     """Each round keeps a sample, whatever ``sample_every_s`` is, so millions of rounds would take gigabytes."""
-    scenario = {"nodes": 3, "seconds": 500_001, "sample_every_s": 100, "synchronous": {"strides": [1]}}
-    with pytest.raises(ScenarioError, match=r"synchronous rounds\): must be from 1 to 500000, got 500001"):
+    scenario = {"nodes": 3, "seconds": 1_000_001, "sample_every_s": 100, "synchronous": {"strides": [1]}}
+    with pytest.raises(ScenarioError, match=r"synchronous rounds\): must be from 1 to 1000000, got 1000001"):
         simulate(scenario, progress=lambda _: pytest.fail("the run has started"))
 
 

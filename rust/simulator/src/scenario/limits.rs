@@ -8,8 +8,8 @@ use crate::network::Delay;
 use crate::synchronous::Synchronous;
 
 const MAX_SAMPLES: f64 = 100_000.0;
-/// A synchronous run takes a sample after each round, whatever `sample_every_s` is. So many samples take about 1 GB in Python.
-const MAX_ROUNDS: f64 = 500_000.0;
+/// A synchronous run takes a sample after each round, whatever `sample_every_s` is. So many samples take about 2 GB in Python.
+const MAX_ROUNDS: f64 = 1_000_000.0;
 /// Five weeks.
 const MAX_SECONDS: f64 = 3_000_000.0;
 const MAX_LIST: f64 = 1_000.0;
