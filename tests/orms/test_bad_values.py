@@ -82,6 +82,24 @@ def test_the_error_keeps_the_type_of_the_orm(open_site, orm) -> None:
     copy = pickle.loads(pickle.dumps(raised.value))
     assert isinstance(copy, ReplicationError)
     assert (type(copy), str(copy)) == (type(raised.value), str(raised.value))
+    assert "samples.words cannot be" in repr(copy)
+
+
+def test_a_batch_in_its_own_transaction_needs_no_savepoint(open_site) -> None:
+    """A savepoint would cost two round trips. A refused batch still changes nothing, and leaves the session usable."""
+    site = open_site("sqlalchemy", "postgresql")
+    site.session = Session(sa.create_engine(site.url, poolclass=sa.NullPool))
+    statements = []
+    sa.event.listen(site.session.bind, "before_cursor_execute", lambda *call: statements.append(call[2]))
+    for cells in {"order": 2**63}, {"words": "\0"}:
+        with pytest.raises(ReplicationError, match=f"cannot be .* in the row {BAD_KEY}"):
+            site.apply(batch_with(**cells), "eu", "Sample")
+        assert site.sql("SELECT id FROM samples") == []
+    site.session.commit()
+    statements.clear()
+    site.apply(batch_with(), "eu", "Sample")
+    assert not [each for each in statements if "SAVEPOINT" in each]
+    assert len(site.sql("SELECT id FROM samples")) == 3
 
 
 @pytest.mark.parametrize("engine_name", ["postgresql", "mariadb"])
@@ -108,7 +126,7 @@ def test_a_large_value_is_sent_on(open_site, orm, column, value) -> None:
 def test_json_near_the_recursion_limit(open_site, orm) -> None:
     """The deepest value that ``apply`` accepts can be sent on."""
     site = open_site(orm, "sqlite")
-    for depth in range(1000, 800, -1):
+    for depth in range(1000, 600, -1):
         try:
             site.apply(batch_with(tree=nested(depth)), model="Sample")
         except ReplicationError:

@@ -80,8 +80,12 @@ class _BadValue(ReplicationError):
     def __str__(self) -> str:
         return self._message
 
+    def __repr__(self) -> str:
+        return f"ReplicationError({self._message!r})"
+
     def __reduce__(self) -> tuple[Any, ...]:
-        return as_replication_error, (self._original, self._message)
+        notes = {"__notes__": self.__notes__} if hasattr(self, "__notes__") else None
+        return as_replication_error, (self._original, self._message), notes
 
 
 @cache
