@@ -48,6 +48,11 @@ def test_the_rounds_of_a_synchronous_run_are_limited() -> None:
         simulate(scenario, progress=lambda _: pytest.fail("the run has started"))
 
 
+def test_a_tiny_rate_of_messages_sends_none() -> None:
+    """The pause before the first message is longer than any simulated time."""
+    assert simulate({"nodes": 5, "seconds": 10, "traffic": {"messages_per_s": 1e-300}}).totals.messages == 0
+
+
 @pytest.mark.slow
 def test_the_messages_in_flight_are_limited() -> None:
     """Heavy traffic on a slow network ends the run with advice, before it exhausts the memory."""

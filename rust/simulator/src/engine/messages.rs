@@ -104,7 +104,8 @@ impl Engine<'_> {
         if rate > 0.0 && self.scenario.nodes > 1 {
             let computer = &mut self.computers[at as usize];
             let pause_s = computer.traffic.exponential(1.0 / rate);
-            self.queue.push(self.now_ns + ns(pause_s).max(1), Event::Talk(at, computer.starts));
+            // With a tiny rate, the pause can exceed the range of the time.
+            self.queue.push(self.now_ns.saturating_add(ns(pause_s).max(1)), Event::Talk(at, computer.starts));
         }
     }
 
