@@ -104,10 +104,21 @@ def test_a_figure_that_moves_by_over_a_fifth_is_listed(factor, is_listed):
         (Figure(996, "ns"), "1.0 µs"),
         (Figure(17_400, "ns"), "17 µs"),
         (Figure(0.11, "µs"), "0.11 µs"),
-        (Figure(0.54, is_rough=True), "about 0.5"),
         (Figure(0, "%"), "0.0 %"),
     ],
 )
 def test_figures_are_rounded(figure, text):
-    """A figure shows no more digits than a second run would repeat."""
+    """A figure shows two significant digits."""
     assert str(figure) == text
+
+
+@each_page
+def test_each_figure_is_within_a_twentieth_of_its_record(page):
+    """A reader who divides two cells then gets about the measured ratio."""
+    run = Run.load(page)
+    found = [each for name in figures._table_names(page) for each in figures._figures(page, name, run)]
+    assert found
+    for where, figure in found:
+        number, _, unit = str(figure).partition(" ")
+        shown = float(number.replace(",", "")) * (1 if unit == figure.unit else 1000)
+        assert shown == pytest.approx(figure.value, rel=0.05), where

@@ -120,7 +120,7 @@ def _add_costs(table: Table, label: str, costs: list[Cost]) -> None:
 
 
 def _add_live_costs(table: Table, servers: Servers, shape: str, engines: list[str], seconds: int) -> None:
-    from benches.comparison.kafka_to_postgres.live import live_cost
+    from benches.comparison.kafka_to_postgres.live import WAIT_S, live_cost
 
     costs = {engine: live_cost(servers, shape, engine, seconds) for engine in engines}
     for engine, cost in costs.items():
@@ -128,7 +128,7 @@ def _add_live_costs(table: Table, servers: Servers, shape: str, engines: list[st
         table.add("  in the collector", cost.collector_ms, "ms")
         table.add("  in PostgreSQL", cost.postgres_ms, "ms")
         table.add("  transactions per second", cost.transactions_per_s)
-        table.add("  median delay", cost.median_delay_s, "s")
+        table.add("  median delay after an order's last step", cost.median_delay_s + WAIT_S[engine], "s")
         table.add("  peak memory", round(cost.peak_mib), "MiB")
     if engines == LIVE_ENGINES:
         table.add(

@@ -14,27 +14,17 @@ class Figure(NamedTuple):
 
     Attributes:
         unit: empty for a ratio.
-        is_rough: the value, or a time in its column, has moved by over 20 % between two runs of one version.
-            It is shown with one digit.
     """
 
     value: float
     unit: str = ""
-    is_rough: bool = False
 
     def __str__(self) -> str:
-        digits = 1 if self.is_rough else 2
-        value, unit = float(f"{self.value:.{digits}g}"), self.unit
+        value, unit = float(f"{self.value:.2g}"), self.unit
         if value >= 1000 and unit in LARGER_UNITS:
             value, unit = value / 1000, LARGER_UNITS[unit]
         exponent = int(f"{value:e}".partition("e")[2])
-        text = f"{value:,.{max(0, digits - 1 - exponent)}f} {unit}".rstrip()
-        return f"about {text}" if self.is_rough else text
-
-
-def rough(value: float, unit: str = "") -> Figure:
-    """A figure that a second run does not repeat."""
-    return Figure(value, unit, is_rough=True)
+        return f"{value:,.{max(0, 1 - exponent)}f} {unit}".rstrip()
 
 
 def count(value: float) -> str:
@@ -55,4 +45,4 @@ def markdown(rows: Rows) -> str:
 
 
 def _is_number(cell: str) -> bool:
-    return not cell or cell.removeprefix("about ")[0].isdigit()
+    return not cell or cell[0].isdigit()

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.manual.figures.cells import Figure, Rows, rough
+from tools.manual.figures.cells import Figure, Rows
 from tools.manual.figures.runs import Run
 
 ROUND_TRIPS_MS = 0, 30, 100
@@ -16,19 +16,17 @@ SUBJECTS = {
 def backlog(run: Run) -> Rows:
     yield "Rows per second from a backlog", *(f"Round trip of {ms} ms" for ms in ROUND_TRIPS_MS)
     for subject, label in SUBJECTS.items():
-        rates = {ms: run["distance"][f"{subject} at {ms} ms / backlog"] for ms in ROUND_TRIPS_MS}
-        # Without a delay, the rate depends on the processor.
-        yield label, *(Figure(rate, is_rough=ms == 0) for ms, rate in rates.items())
+        yield label, *(Figure(run["distance"][f"{subject} at {ms} ms / backlog"]) for ms in ROUND_TRIPS_MS)
 
 
 def live(run: Run) -> Rows:
     yield "Median delay at 250 rows per second", *(f"Round trip of {ms} ms" for ms in ROUND_TRIPS_MS)
     for subject, label in SUBJECTS.items():
         delays = [run["distance"][f"{subject} at {ms} ms / live, median delay"] for ms in ROUND_TRIPS_MS]
-        yield label, *(rough(delay, "ms") for delay in delays)
+        yield label, *(Figure(delay, "ms") for delay in delays)
 
 
 def at_rest(run: Run) -> Rows:
     yield "Without events", "CPU time per second"
     for subject, label in {"in_order": "`in_order` with three buffers", **SUBJECTS}.items():
-        yield label, rough(run["at rest"][f"{subject} at 0 ms"], "µs")
+        yield label, Figure(run["at rest"][f"{subject} at 0 ms"], "µs")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.manual.figures.cells import Figure, Rows, count, rough
+from tools.manual.figures.cells import Figure, Rows, count
 from tools.manual.figures.runs import Run
 
 
@@ -13,8 +13,8 @@ def windows(run: Run) -> Rows:
     for engine in ("plain loop", "flocktime", "Bytewax", "streamz", "Quix Streams", "Faust"):
         yield (
             labels.get(engine, engine),
-            rough(costs[engine], "µs"),
-            Figure(costs[f"{engine} / relative to the plain loop"], is_rough=engine == "Faust"),
+            Figure(costs[engine], "µs"),
+            Figure(costs[f"{engine} / relative to the plain loop"]),
             count(costs[f"{engine} / events lost if one is 30 s ahead"]),
         )
 
@@ -35,7 +35,7 @@ def nexmark(run: Run) -> Rows:
     }
     yield "Query", "What it calculates", "CPU time, relative to Bytewax"
     for query, about in queries.items():
-        yield query, about, Figure(run["nexmark"][query], is_rough=query == "q5")
+        yield query, about, Figure(run["nexmark"][query])
 
 
 def joins(run: Run) -> Rows:
@@ -53,7 +53,7 @@ def joins(run: Run) -> Rows:
     yield "Engine", "Joins by", f"Outdated prices in {count(costs['orders'])} orders", "CPU time per event"
     for trial, labels in trials.items():
         outdated = f"{trial}: outdated prices"
-        yield *labels, count(costs[outdated]), rough(costs[f"{outdated} / CPU time per event"], "µs")
+        yield *labels, count(costs[outdated]), Figure(costs[f"{outdated} / CPU time per event"], "µs")
 
 
 def whole_job(run: Run) -> Rows:
@@ -70,10 +70,10 @@ def whole_job(run: Run) -> Rows:
         total = f"tenfold: {engine}, CPU time per message"
         yield (
             label,
-            rough(costs[f"{total} / in the collector"], "µs"),
-            rough(costs[f"{total} / in PostgreSQL"], "µs"),
+            Figure(costs[f"{total} / in the collector"], "µs"),
+            Figure(costs[f"{total} / in PostgreSQL"], "µs"),
             Figure(costs[f"{total} / peak memory"], "MiB"),
-            "" if engine == "loop" else rough(costs[f"{total} / restart"], "s"),
+            "" if engine == "loop" else Figure(costs[f"{total} / restart"], "s"),
         )
 
 
@@ -88,8 +88,8 @@ def keys_and_partitions(run: Run) -> Rows:
 
 def live(run: Run) -> Rows:
     costs = run["shapes"]
-    yield "Partitions", "Engine", "CPU time per second", "Median delay"
+    yield "Partitions", "Engine", "CPU time per second"
     for partitions in (12, 400):
         for engine, label in {"flocktime": "**flocktime**", "pathway": "Pathway"}.items():
             total = f"live{partitions}: {engine}, CPU time per second"
-            yield count(partitions), label, rough(costs[total], "ms"), rough(costs[f"{total} / median delay"], "s")
+            yield count(partitions), label, Figure(costs[total], "ms")

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from tools.manual.figures.cells import Figure, Rows, rough
+from tools.manual.figures.cells import Figure, Rows
 from tools.manual.figures.runs import Run
 
 CALLS = {
@@ -76,9 +76,9 @@ def requests(run: Run) -> Rows:
     yield "Client and server", "Plain request", "Added by `instrument()`", "Added by Sentry", "Added by OpenTelemetry"
     for path, label in paths.items():
         plain = f"{path}: a plain request"
-        ours = Figure(costs[f"{plain} / added by flocktime"], "%", is_rough="Flask" in path)
+        ours = Figure(costs[f"{plain} / added by flocktime"], "%")
         others = [Figure(costs[f"{plain} / added by {tool}"], "%") for tool in ("Sentry", "OpenTelemetry")]
-        yield label, rough(costs[plain], "µs"), ours, *others
+        yield label, Figure(costs[plain], "µs"), ours, *others
 
 
 def messages(run: Run) -> Rows:
@@ -94,7 +94,7 @@ def messages(run: Run) -> Rows:
     ]
     yield "Operation", "CPU time", "Compared with", "Relative time"
     for label, name, peer_label, peer in rows:
-        yield label, rough(costs[name], "ns"), peer_label, Figure(costs[f"{name} / relative to {peer}"])
+        yield label, Figure(costs[name], "ns"), peer_label, Figure(costs[f"{name} / relative to {peer}"])
 
 
 def flocks(run: Run) -> Rows:
@@ -109,8 +109,8 @@ def flocks(run: Run) -> Rows:
         yield (
             label,
             Figure(flock["all within 1 ms after"], "s"),
-            rough(flock["pairwise skew, p50"], "µs"),
-            rough(flock["pairwise skew, p99"], "µs"),
+            Figure(flock["pairwise skew, p50"], "µs"),
+            Figure(flock["pairwise skew, p99"], "µs"),
         )
 
 
@@ -141,7 +141,7 @@ def threads(run: Run) -> Rows:
     yield "One producer, and one polling consumer", Figure(costs["one producer, one polling consumer: relative"]), ""
     for case, label in cases.items():
         ratios = costs[f"{case}: relative"], costs[f"{case}, global variable: relative"]
-        yield label, *(Figure(ratio, is_rough=case.startswith("two")) for ratio in ratios)
+        yield label, *map(Figure, ratios)
 
 
 def crates(run: Run) -> Rows:
@@ -153,7 +153,7 @@ def crates(run: Run) -> Rows:
     yield "Time, relative to `uhlc`", "One thread", "Two threads"
     yield "`now`", call("now", 1), call("now", 2)
     yield "`now` without the time-stamp counter", *(call("now", n, "flocktime without counter") for n in (1, 2))
-    yield "`update`", call("update", 1), rough(call("update", 2).value)
+    yield "`update`", call("update", 1), call("update", 2)
 
 
 def queues(run: Run) -> Rows:
@@ -162,19 +162,19 @@ def queues(run: Run) -> Rows:
 
     in_batches = "1 producer, 1 consumer, taken in batches"
     cases = {
-        "push and pop in one thread": ("Push and pop in one thread", Figure, Figure),
-        "1 producer, 1 consumer, taken one by one": ("A producer and a consumer, one event at a time", rough, rough),
-        in_batches: ("The consumer takes batches", Figure, rough),
-        "p99.9 of a push beside a consumer": ("p99.9 of a push beside a consumer", Figure, Figure),
-        "p99.9 of a push beside another producer": ("p99.9 of a push beside another producer", rough, rough),
-        "p99.9 of a push beside both, on two cores": ("p99.9 of a push beside both", rough, rough),
+        "push and pop in one thread": "Push and pop in one thread",
+        "1 producer, 1 consumer, taken one by one": "A producer and a consumer, one event at a time",
+        in_batches: "The consumer takes batches",
+        "p99.9 of a push beside a consumer": "p99.9 of a push beside a consumer",
+        "p99.9 of a push beside another producer": "p99.9 of a push beside another producer",
+        "p99.9 of a push beside both, on two cores": "p99.9 of a push beside both",
     }
     yield "Time, relative to `ArrayQueue`", "With a new timestamp", "With your own timestamp"
-    for title, (label, first_cell, second_cell) in cases.items():
+    for title, label in cases.items():
         stamped = relative(title, "stamped", "(clock.now(), u64)")
         given = relative(title, "timestamp given", "(u128, u64)")
-        yield label, first_cell(stamped), second_cell(given)
-    yield "Both threads use batches", rough(relative(in_batches, "stamped by push_many", "(clock.now(), u64)")), ""
+        yield label, Figure(stamped), Figure(given)
+    yield "Both threads use batches", Figure(relative(in_batches, "stamped by push_many", "(clock.now(), u64)")), ""
 
 
 def causal(run: Run) -> Rows:
@@ -182,12 +182,12 @@ def causal(run: Run) -> Rows:
     yield "`push`, `pop` and `done`", "CPU time per message", "Relative to a hand-written loop"
     yield (
         "Without lanes",
-        rough(costs["no lanes of CausalBuffer"], "ns"),
+        Figure(costs["no lanes of CausalBuffer"], "ns"),
         Figure(costs["times as long as the loop"]),
     )
     yield (
         "With [lanes](glossary.md#lane)",
-        rough(costs["lanes of CausalBuffer"], "ns"),
+        Figure(costs["lanes of CausalBuffer"], "ns"),
         Figure(costs["times as long as the loop, with lanes"]),
     )
 
@@ -219,7 +219,7 @@ def pipeline(run: Run) -> Rows:
     yield "CPU time per event", "Rust core", "Pure Python", "Standard library"
     for stage, label in stages.items():
         subjects = ("compiled", "pure", "standard library")
-        yield label, *(rough(costs[f"3 producers, {stage}: {subject}"], "µs") for subject in subjects)
+        yield label, *(Figure(costs[f"3 producers, {stage}: {subject}"], "µs") for subject in subjects)
 
 
 def live_pipeline(run: Run) -> Rows:
@@ -237,7 +237,7 @@ def live_pipeline(run: Run) -> Rows:
     for case, label in cases.items():
         plain = f"1 producer, 2,000/s, {case}: the plain baseline"
         names = [f"{plain} / without linger", f"{plain} / with linger", f"{plain} / the baseline with a timeout", plain]
-        yield label, *(rough(costs[name], "µs") for name in names)
+        yield label, *(Figure(costs[name], "µs") for name in names)
 
 
 def redis(run: Run) -> Rows:
@@ -252,7 +252,7 @@ def redis(run: Run) -> Rows:
     }
     yield "CPU time per event", "In your process", "In Redis", "In PostgreSQL"
     for operation, label in operations.items():
-        yield label, rough(costs[operation], "µs"), rough(costs[f"{operation} / in Redis"], "µs"), ""
+        yield label, Figure(costs[operation], "µs"), Figure(costs[f"{operation} / in Redis"], "µs"), ""
     places = ["CPU time per event in the collector", "in Redis", "in PostgreSQL's process for the connection"]
     for query, stored in {"paths": "one row per four events", "latency": "20 rows per minute"}.items():
-        yield f"`Table.follow` with {stored}", *(rough(run["collector"][f"{query} / {at}"], "µs") for at in places)
+        yield f"`Table.follow` with {stored}", *(Figure(run["collector"][f"{query} / {at}"], "µs") for at in places)
