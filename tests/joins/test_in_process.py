@@ -120,6 +120,22 @@ def test_in_order_needs_room_for_a_fast_clock(skew_s, max_lead_s, is_answered):
     assert [aside.reason for aside in asides] == ([] if is_answered else ["future"])
 
 
+@pytest.mark.parametrize(("fast", "reported"), [(None, 100), ("response", 200), ("request", 0)])
+def test_a_clock_that_is_too_far_ahead(calls, fast, reported):
+    """Half of 200 requests get no response. The clock that stamps one kind of event is 61 s ahead."""
+    events = [call(key, "request", key) for key in range(200)] + [call(key + 1, "response", key) for key in range(100)]
+    events.sort(key=lambda event: event["received"])
+    for event in events:
+        if event["kind"] == fast:
+            event["at"] += 61
+    asides = []
+    answers = recipes.answers((pane.key, pane.value["seen"]) for pane in calls.run(events, aside=asides.append))
+    assert list(answers.values()).count(False) == reported
+    assert [(aside.reason, aside.record) for aside in asides] == [
+        ("future", each) for each in events if each["kind"] == fast
+    ]
+
+
 def test_a_live_source_reports_timeouts(calls, caplog):
     """With ``finish=False``, a timeout is reported while other calls arrive. A pending request is not reported."""
     events = [call(0, "request", "lost")]
