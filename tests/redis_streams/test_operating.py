@@ -250,10 +250,18 @@ def test_an_aside_survives_a_failed_insert(client, database, follow):
     assert database.sql("SELECT reason FROM asides") == [("late",)]
 
 
-def test_an_aside_is_stored_after_an_idle_session_timeout(database):
+@pytest.fixture
+def name(database):
+    """The name of the database. Later tests share the database, so its settings and privileges are restored."""
+    name = database.connection.info.dbname
+    yield name
+    database.sql(f"ALTER DATABASE {name} RESET ALL; GRANT CONNECT ON DATABASE {name} TO PUBLIC")
+
+
+def test_an_aside_is_stored_after_an_idle_session_timeout(database, name):
     """The recipe replaces a connection that PostgreSQL has closed."""
     url = migrate(database)
-    database.sql(f"ALTER DATABASE {database.connection.info.dbname} SET idle_session_timeout = 200")
+    database.sql(f"ALTER DATABASE {name} SET idle_session_timeout = 200")
     with storing_asides(url) as store_aside:
         until(lambda: not database.sql(SESSIONS_OF_COLLECTOR))
         store_aside(fs.Aside("first", 0, "late"))
@@ -261,7 +269,7 @@ def test_an_aside_is_stored_after_an_idle_session_timeout(database):
 
 
 @pytest.mark.parametrize(("outage_s", "stored"), [(50, 1), (70, 0)])
-def test_an_aside_waits_a_minute_for_a_restart(database, outage_s, stored):
+def test_an_aside_waits_a_minute_for_a_restart(database, name, outage_s, stored):
     """The server ends the session and refuses new connections for a while, as in a restart. A longer outage raises its error."""
     clock = SimpleNamespace(now_s=0, monotonic=lambda: clock.now_s)
 
@@ -271,7 +279,6 @@ def test_an_aside_waits_a_minute_for_a_restart(database, outage_s, stored):
             database.sql(f"GRANT CONNECT ON DATABASE {name} TO PUBLIC")
 
     clock.sleep = sleep
-    name = database.connection.info.dbname
     with storing_asides(migrate(database), time=clock) as store_aside:
         database.sql(f"REVOKE CONNECT ON DATABASE {name} FROM PUBLIC")
         database.sql(DISCONNECT_OTHERS)
