@@ -20,6 +20,7 @@ from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 from tests.campaigns.host_page.serving import SETTINGS, served
 from tests.interpreters import run_python
+from tests.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -153,9 +154,15 @@ def measure(*, requests: int, filter: str) -> Table:
                 except HarnessError as failure:
                     errors.seek(0)
                     raise HarnessError(f"{name}: {failure}\n{errors.read()[-2000:]}") from failure
+                _wait_for_replacements(trial, folder)
             errors.seek(0)
             _judge(table, name, trial, folder, errors.read())
     return table
+
+
+def _wait_for_replacements(trial: Trial, folder: Path) -> None:
+    """On a busy machine, the last request can be answered before the server has replaced the last killed worker."""
+    until(lambda: len(list(folder.glob("*/plain.log"))) >= len(trial.killed) + 2)
 
 
 def _judge(table: Table, name: str, trial: Trial, folder: Path, errors: str) -> None:
