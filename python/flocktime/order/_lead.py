@@ -63,7 +63,8 @@ class Lead:
         the offset from earlier clock readings in the timestamp's epoch. These estimates can only lower the result.
         """
         # This runs for each live event, so it calculates in microseconds, and creates at most one further ``timedelta``.
-        at_us, epoch = timestamp.physical_us, timestamp.epoch
+        at_us = timestamp.physical_us
+        epoch = timestamp.epoch
         #: The latest time that the clock has reached according to any estimate.
         reached_us = -math.inf
         if self.past.epoch == epoch:
@@ -88,6 +89,7 @@ class Lead:
 
     def note_lead(self, timestamp: Timestamp, ahead: timedelta, now: float) -> None:
         """Record that a timestamp after ``past`` is this far ahead of the clock, which reveals the clock's time."""
+        # Use one statement, so that a signal handler cannot separate the two values.
         self.past, self._past_since = timestamp - ahead, now
 
     def check_set_back(self, timestamp: Timestamp) -> None:
@@ -103,5 +105,6 @@ class Lead:
         if timestamp.epoch != self.past.epoch or (ahead := self._clock.offset_of(timestamp)) > self.max_lead:
             return False
         if timestamp > self.past:
-            self.past, self._past_since = max(timestamp - ahead, self.past + timedelta(0, now - self._past_since)), now
+            steady = self.past + timedelta(0, now - self._past_since)  # The source may have been set back since then.
+            self.past, self._past_since = max(timestamp - ahead, steady), now
         return True

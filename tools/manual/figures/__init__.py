@@ -3,7 +3,7 @@
 A document marks a generated block with ``<!-- figures: NAME -->`` and ``<!-- end -->``. ``NAME`` is a function in ``parts.py`` or
 ``engines.py`` that yields the rows of a table, or ``run`` for the paragraph that names the version and the machine.
 
-The figures of ``distance.py`` share a document with those of ``parts.py``, but have their own run. Their blocks begin with
+``distance.py`` and ``parts.py`` fill the same document, but each has its own run. The blocks of ``distance.py`` begin with
 ``<!-- distance figures: NAME -->``.
 """
 
