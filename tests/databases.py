@@ -25,7 +25,8 @@ UNPRIVILEGED: dict[str, Any] = {"user": "nobody", "group": "nogroup", "extra_gro
 @pytest.fixture(scope="session")
 def postgres() -> Iterator[str]:
     """The folder with the socket of a PostgreSQL server: ``psycopg.connect(host=postgres, user="postgres")``."""
-    with postgres_primary() as host:
+    # The backup for a new replica causes a checkpoint, which would remove WAL that a slower replica still needs.
+    with postgres_primary("wal_keep_size=256MB") as host:
         yield host
 
 
