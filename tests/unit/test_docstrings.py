@@ -11,6 +11,7 @@ import re
 from collections.abc import Callable, Iterator
 from datetime import timedelta
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -18,6 +19,7 @@ import flocktime
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.flock import correction
 from flocktime.testing import ManualSource, SkewedSource
+from tests.interpreters import run_python
 
 KINDS = (Clock, EventBuffer, ManualSource, SkewedSource, Timestamp, correction)
 NAMES = {kind.__name__: kind for kind in KINDS} | {"timedelta": timedelta}
@@ -74,6 +76,14 @@ def test_the_examples_of_modules_run(name: str, tmp_path: Path, monkeypatch: pyt
     if flocktime.BACKEND == "pure" and name.split(".")[1] in {"flock", "simulation", "web"}:
         pytest.skip("the pure-Python backend has no flocks")
     monkeypatch.chdir(tmp_path)
+    if name == "flocktime.integrations.prometheus":
+        # The thread of ``record`` never ends. In this process, it would read the stand-ins of later tests.
+        run_python("-c", f"from tests.unit.test_docstrings import run_examples; run_examples({name!r})")
+    else:
+        run_examples(name)
+
+
+def run_examples(name: str) -> None:
     module = importlib.import_module(name)
     source = inspect.getsource(module)
     # doctest passes over a class whose __module__ is the package that exports it.
@@ -82,7 +92,7 @@ def test_the_examples_of_modules_run(name: str, tmp_path: Path, monkeypatch: pyt
         for key, value in vars(module).items()
         if re.search(rf"\nclass {key}[(:]", source) and value.__module__ != name and value.__doc__
     }
-    monkeypatch.setattr(module, "__test__", exported, raising=False)
-    result = doctest.testmod(module)
+    with patch.object(module, "__test__", exported, create=True):
+        result = doctest.testmod(module)
     assert result.attempted > 0
     assert result.failed == 0
