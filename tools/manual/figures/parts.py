@@ -50,13 +50,31 @@ def clocks(run: Run) -> Rows:
         "accordsync-core": "accordsync-core, an HLC without a lock",
         "hlcpy": "hlcpy, an HLC",
         "C reference": "A minimal HLC in C, without a drift limit, epochs or fork handling",
-        "c-uuid-v7": "c-uuid-v7, which generates ids",
-        "uuid7-rs": "uuid7-rs, which generates ids",
-        "fastuuidv7": "fastuuidv7, which generates ids",
-        "uuid-utils": "uuid-utils, which generates ids",
+    }
+    return _relative_to_time_ns(run, columns, owners)
+
+
+def generators(run: Run) -> Rows:
+    """A table of its own, because the round trip of a generator contains no merge."""
+    columns = {
+        "Issue": ("clocks", "now"),
+        "Issue, no GIL": ("clocks without the GIL", "now"),
+        "`a < b`": ("clocks", "less"),
+        "Issue, encode as text and decode": ("clocks", "round_trip_text"),
+        "The same with bytes": ("clocks", "round_trip_bytes"),
+    }
+    owners = {
+        "c-uuid-v7": "c-uuid-v7",
+        "uuid7-rs": "uuid7-rs",
+        "fastuuidv7": "fastuuidv7",
+        "uuid-utils": "uuid-utils",
         "uuid.uuid7": "`uuid.uuid7`",
         "datetime": "`datetime`",
     }
+    return _relative_to_time_ns(run, columns, owners)
+
+
+def _relative_to_time_ns(run: Run, columns: dict[str, tuple[str, str]], owners: dict[str, str]) -> Rows:
     yield "CPU time, relative to `time.time_ns()`", *columns
     for owner, label in owners.items():
         # Most packages lack some of the operations.
