@@ -186,3 +186,16 @@ def test_other_statements_keep_snapshot_isolation(snapshots, caplog, monkeypatch
     with pytest.raises(sa.exc.OperationalError, match="1020"):
         writer.execute(sa.text("SELECT id, text FROM notes FOR UPDATE"))
     assert 'isolation_level="READ COMMITTED"' in caplog.text
+
+
+def test_a_pending_edit_follows_the_batch(open_site, engine_name) -> None:
+    """``apply`` flushes the session after the clock has merged the batch, so the later edit wins against a fast clock."""
+    sender, receiver = open_site("sqlalchemy", "sqlite", offset_s=0.45), open_site("sqlalchemy", engine_name)
+    receiver.put("a", "first")
+    with receiver.transaction():
+        note = receiver.session.get(receiver.model("Note"), "a")
+        sender.put("a", "remote")
+        batch = sender.changes()
+        note.text = "local and later"
+        receiver.apply(batch, "eu")
+    assert receiver.notes() == {"a": "local and later"}
