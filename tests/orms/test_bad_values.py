@@ -113,6 +113,19 @@ def test_a_driver_in_autocommit_mode(open_site, engine_name) -> None:
     assert [row["order"] for row in site.changes(model="Sample")["rows"]] == [-(2**63)] * 3
 
 
+def test_a_table_without_transactions(open_site, orm) -> None:
+    """MyISAM ignores a rollback, so the search for a bad value must not write an altered row."""
+    site = open_site(orm, "mariadb")
+    site.sql("ALTER TABLE samples ENGINE = MyISAM")
+    batch = batch_with(words="x" * 41)
+    batch["rows"] = [batch["rows"][1]]
+    with pytest.raises(ReplicationError, match="cannot be stored"):
+        site.apply(batch, model="Sample")
+    site.sql("ALTER TABLE samples MODIFY words varchar(41)")
+    site.apply(batch, model="Sample")
+    assert site.sql("SELECT words FROM samples") == [("x" * 41,)]
+
+
 @pytest.mark.parametrize(
     ("column", "value"), [("tree", nested(600)), ("money", "999999999.999")], ids=["tree", "money"]
 )

@@ -22,6 +22,8 @@ def unstorable(received: Mapping[Table, Sequence[Row]], error: Exception) -> Rep
     """The error for rows whose write has failed because of a value. That write must have been rolled back."""
     problem = f"a received row of {' or '.join(table.name for table in received)} cannot be stored"
     for table, rows in received.items():
+        if table.ignores_rollback():  # It would keep the altered rows of the trials.
+            continue
         if row := _refused_row(table, rows):
             problem = _describe(table, row)
             break
