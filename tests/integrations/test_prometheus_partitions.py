@@ -85,19 +85,22 @@ def test_a_stopped_collector_keeps_its_lag_until_it_is_replaced(follow):
     assert follow(scenario) == [BEHIND, BEHIND, NOTHING]
 
 
-def test_a_collector_that_dies_in_a_rebalance_keeps_its_lag(follow):
-    """A rebalance first revokes all partitions, and the new assignment may then fail."""
+def test_a_collector_keeps_its_lag_until_a_rebalance_has_ended(follow):
+    """A reader is not listed between losing all partitions and its next assignment, which an outage can delay."""
 
     def scenario(readers):
         reader = Reader(1)
         readers.add(reader)
         yield
+        readers.clear()
         reader.assign()
+        yield
+        readers.add(reader)
         yield
         readers.clear()
         yield
 
-    assert follow(scenario) == [BEHIND, NOTHING, BEHIND]
+    assert follow(scenario) == [BEHIND, BEHIND, NOTHING, NOTHING]
 
 
 def test_a_collector_that_dies_during_an_update_keeps_its_lag(follow):

@@ -375,3 +375,21 @@ def test_a_reader_has_metrics_only_once_it_has_joined(monkeypatch):
     cluster.at_poll = lambda: listed.append(len(_reader.readers))
     list(cluster.results(STREAM.window(fs.Tumbling(10)).agg(n=fs.count()), 1))
     assert (listed[0], listed[-1]) == (0, 1)
+
+
+def test_a_reader_has_no_metrics_while_it_has_lost_its_group(monkeypatch):
+    """In an outage, the client revokes all partitions and gets no new assignment. Their lag must not fall to 0."""
+    cluster = Cluster(monkeypatch)
+    cluster.send(1, key="a")
+    listed = []
+
+    def lose_and_rejoin():
+        listed.append(len(_reader.readers))
+        if len(listed) == 2:
+            cluster.unsubscribe()
+        elif len(listed) == 3:
+            cluster._is_joining = True
+
+    cluster.at_poll = lose_and_rejoin
+    list(cluster.results(STREAM.window(fs.Tumbling(10)).agg(n=fs.count()), 1))
+    assert listed[:4] == [0, 1, 0, 1]
