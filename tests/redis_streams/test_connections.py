@@ -11,7 +11,7 @@ import redis.asyncio
 
 import flocktime.stream as fs
 from flocktime import Clock
-from flocktime.stream.redis import Writer, results_async
+from flocktime.stream.redis import Writer, _dropped, results_async
 from tests.addresses import free_port
 from tests.distance import DelayingProxy
 from tests.redis_streams.collecting import PATIENCE_S, calls, fill, set_constants
@@ -117,15 +117,36 @@ def test_connections_to_the_primary_and_to_a_sentinel_are_replaced(client, link,
 
 
 def test_a_connection_to_a_node_of_a_cluster_is_replaced(start_server, idle):
-    """The writer tests the connection to the node that has its stream."""
+    """The writer tests the connection to the node that has its stream.
+
+    It opens no connection for a comparison. If the node were lost, that connection would delay the failover by a timeout.
+    """
     node = start_server("--cluster-enabled", "yes", "--cluster-port", free_port())
     node.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16_383)
     until(lambda: node.client.cluster("INFO")["cluster_state"] == "ok")
     with DelayingProxy(node.port) as link:
         address = "127.0.0.1", link.port
         with redis.RedisCluster(*address, address_remap=lambda _: address, **PATIENT) as cluster:
-            deliver_around_a_drop(cluster, link)
-    assert node.client.xlen("events") == 2
+            cluster.ping()
+            opened = link.connections
+            link.drop_silently()
+            deliver(Writer(cluster, "events", clock=Clock()))
+        assert link.connections == opened + 1
+    assert node.client.xlen("events") == 1
+
+
+def test_a_lost_server_costs_only_one_timeout(client, link, idle, monkeypatch):
+    """The new connection has used up the timeout, and the address now leads to another server, as after a failover."""
+    waited_s = []
+
+    def time_out(_pool):
+        waited_s.append(PATIENT["socket_timeout"])
+        return False
+
+    monkeypatch.setattr(_dropped, "_answers_new_connection", time_out)
+    monkeypatch.setattr(_dropped, "monotonic", lambda: sum(waited_s))
+    deliver_around_a_drop(connect(url_of(link), **PATIENT), link)
+    assert client.xlen("events") == 2
 
 
 @pytest.mark.parametrize("condition", ["near", "distant", "busy", "busy and full", "no permission", "new password"])

@@ -7,10 +7,12 @@ program may have called ``select``.
 
 from __future__ import annotations
 
-from collections.abc import Iterator
+import math
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING, Any, Final
 
+from flocktime._common.steady import monotonic
 from flocktime.stream.redis._client import is_mock
 
 if TYPE_CHECKING:
@@ -33,38 +35,54 @@ def close_if_dropped(client: Client, stream: str) -> None:
         return
     if isinstance(client, RedisCluster):
         node = client.get_node_from_key(stream)  # type: ignore[no-untyped-call]
-        _test(client.get_redis_connection(node))
+        _test(client.get_redis_connection(node), _answers_soon)
     elif isinstance(client, Redis):
-        _test(client)
+        _test(client, _answers_like_new_connection)
 
 
-def _test(client: Any) -> None:
+def _test(client: Any, is_alive: Callable[[Any, Any], bool]) -> None:
+    """Send ``PING``, and close the connection unless ``is_alive(connection, pool)`` is true."""
     from redis import RedisError
 
     pool = client.connection_pool
     if getattr(pool, "_created_connections", None) == 0:  # redis-py has no public way to ask for an empty pool.
         return
-    # Both waits together must not take longer than the timeout that they avoid.
-    silence_s = SILENCE_S
-    if timeout_s := pool.connection_kwargs.get("socket_timeout"):
-        silence_s = min(SILENCE_S, timeout_s / 2)
-
     # An error needs no handling. Either it is a reply, such as a missing permission, or redis-py has closed the connection.
     with _next_connection(client) as connection, suppress(RedisError):
         # The client's own health check would wait for the whole timeout.
         connection.send_command("PING", check_health=False)
         keeps_connection = False
         try:
-            # If a new connection fails, closing the old connection would not help.
-            keeps_connection = (
-                connection.can_read(silence_s) or not _answers_new_connection(pool) or connection.can_read(silence_s)
-            )
+            keeps_connection = is_alive(connection, pool)
         finally:
             # Even after an error, the next command must not receive the reply to this PING.
             if keeps_connection:
                 connection.read_response(disconnect_on_error=True)
             else:
                 connection.disconnect()
+
+
+def _answers_soon(connection: Any, pool: Any) -> bool:
+    """Wait briefly for a reply. This is the whole test for a Sentinel and for a node of a cluster.
+
+    These have no selected database to lose. If such a server is lost, a comparison with a new connection would take a whole
+    timeout, before the client even starts to look for another server.
+    """
+    # Two such waits must not take longer than the timeout that they avoid.
+    timeout_s = pool.connection_kwargs.get("socket_timeout") or math.inf
+    return bool(connection.can_read(min(SILENCE_S, timeout_s / 2)))
+
+
+def _answers_like_new_connection(connection: Any, pool: Any) -> bool:
+    """Wait for a reply, for as long as a new connection needs for its own reply."""
+    sent_at = monotonic()
+    if _answers_soon(connection, pool):
+        return True
+    if _answers_new_connection(pool):
+        return _answers_soon(connection, pool)
+    # The server may be busy and accept no new connection, so wait for the rest of the client's timeout.
+    timeout_s = pool.connection_kwargs.get("socket_timeout")
+    return not timeout_s or bool(connection.can_read(max(0, sent_at + timeout_s - monotonic())))
 
 
 def _answers_new_connection(pool: Any) -> bool:
@@ -76,7 +94,7 @@ def _answers_new_connection(pool: Any) -> bool:
     # To connect, a Sentinel client asks its first Sentinel for the address, over a connection that was idle too.
     if manager := getattr(pool, "sentinel_manager", None):
         with suppress(RedisError):  # The client then asks the other Sentinels.
-            _test(manager.sentinels[0])
+            _test(manager.sentinels[0], _answers_soon)
     connection = pool.connection_class(**{**pool.connection_kwargs, "retry": Retry(NoBackoff(), 0)})
     try:
         connection.connect()
