@@ -377,9 +377,14 @@ def test_a_reader_has_metrics_only_once_it_has_joined(monkeypatch):
     assert (listed[0], listed[-1]) == (0, 1)
 
 
-def test_a_reader_has_no_metrics_while_it_has_lost_its_group(monkeypatch):
-    """In an outage, the client revokes all partitions and gets no new assignment. Their lag must not fall to 0."""
+@pytest.mark.parametrize(("protocol", "expected"), [("classic", [0, 1, 0, 1]), ("consumer", [0, 1, 1, 1])])
+def test_a_reader_has_no_metrics_while_it_has_lost_its_group(monkeypatch, protocol, expected):
+    """In an outage, a classic client revokes all partitions and gets no new assignment. Their lag must not fall to 0.
+
+    With the new protocol, a revocation means that the partitions have really moved.
+    """
     cluster = Cluster(monkeypatch)
+    cluster.config["group.protocol"] = protocol
     cluster.send(1, key="a")
     listed = []
 
@@ -392,4 +397,4 @@ def test_a_reader_has_no_metrics_while_it_has_lost_its_group(monkeypatch):
 
     cluster.at_poll = lose_and_rejoin
     list(cluster.results(STREAM.window(fs.Tumbling(10)).agg(n=fs.count()), 1))
-    assert listed[:4] == [0, 1, 0, 1]
+    assert listed[:4] == expected
