@@ -13,7 +13,7 @@ from contextlib import suppress
 
 import pytest
 
-from flocktime.cli._shared.tcp import Address, DeadlineReader
+from flocktime.cli._shared.tcp import Address, DeadlineReader, DeadlineWriter
 from flocktime.cli.node import server as module
 from flocktime.cli.node.server import StatusServer
 from flocktime.events.waiting import Deadline
@@ -213,3 +213,26 @@ def test_a_failed_accept_is_repeated_after_a_pause(served: Address, monkeypatch:
     monkeypatch.setattr(socket.socket, "accept", fail_once)
     assert get(served, "/status")[0] == 200
     assert attempts_s[1] - attempts_s[0] > 0.05
+
+
+def test_a_refused_send_is_repeated_after_a_pause(served: Address, monkeypatch: pytest.MonkeyPatch) -> None:
+    """The server does not spin while a connection accepts nothing, and then sends the whole response in parts."""
+    send = socket.socket.send
+    attempts_s = []
+
+    def refuse_once(connection, data):
+        attempts_s.append(time.monotonic())
+        if len(attempts_s) == 1:
+            raise BlockingIOError
+        return send(connection, data[:100])
+
+    monkeypatch.setattr(socket.socket, "send", refuse_once)
+    assert json.loads(get(served, "/status")[2])["name"] == "served"
+    assert attempts_s[1] - attempts_s[0] > 0.005
+
+
+def test_a_client_that_reads_nothing_times_out() -> None:
+    """Otherwise it would keep one of the server's threads."""
+    ours, theirs = socket.socketpair()
+    with ours, theirs, pytest.raises(TimeoutError):
+        DeadlineWriter(ours, Deadline(0.05)).write(bytes(50_000_000))

@@ -7,6 +7,7 @@ import io
 import math
 import re
 import socket
+import time
 from typing import Any, Final, NamedTuple
 
 from flocktime.events.waiting import Deadline
@@ -14,6 +15,8 @@ from flocktime.web.files import is_loopback
 
 #: The URL of a node's live page, or of its status: a host, perhaps with a port.
 _PAGE: Final = re.compile(r"http://([^/?#]+?(:\d+)?)(?:/(?:status)?)?(?:[?#].*)?", re.IGNORECASE)
+#: How long a writer waits after the connection has accepted nothing.
+_PAUSE_S: Final = 0.01
 
 
 class Address(NamedTuple):
@@ -92,6 +95,32 @@ class DeadlineReader(io.RawIOBase):
         if self._left_bytes < 0:
             raise ConnectionError("the other side sends more than is allowed")
         return received
+
+
+class DeadlineWriter(io.BufferedIOBase):
+    """Writes all data to a connection. Raises ``TimeoutError`` if it would have to wait beyond a deadline.
+
+    It pauses between attempts. ``sendall`` would spin while the kernel reports the connection as writable, but accepts nothing.
+    """
+
+    def __init__(self, connection: socket.socket, deadline: Deadline) -> None:
+        self._connection = connection
+        self._deadline = deadline
+
+    def writable(self) -> bool:
+        return True
+
+    def write(self, data: Any) -> int:
+        self._connection.setblocking(False)
+        unsent = memoryview(data)
+        while unsent:
+            try:
+                sent = self._connection.send(unsent)
+            except BlockingIOError:
+                time.sleep(min(_PAUSE_S, _left_s(self._deadline)))
+            else:
+                unsent = unsent[sent:]
+        return len(data)
 
 
 def _left_s(deadline: Deadline) -> float:

@@ -13,7 +13,7 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import TCPServer, ThreadingMixIn
 from typing import Any, Final
 
-from flocktime.cli._shared.tcp import Address, DeadlineReader
+from flocktime.cli._shared.tcp import Address, DeadlineReader, DeadlineWriter
 from flocktime.events.waiting import Deadline
 from flocktime.flock import Flock
 from flocktime.flock.metrics import as_text
@@ -87,8 +87,9 @@ class _Handler(BaseHTTPRequestHandler):
 
     def setup(self) -> None:
         super().setup()
-        self._deadline = Deadline(TIMEOUT_S)
-        self.rfile = io.BufferedReader(DeadlineReader(self.connection, self._deadline, _MOST_BYTES))
+        deadline = Deadline(TIMEOUT_S)
+        self.rfile = io.BufferedReader(DeadlineReader(self.connection, deadline, _MOST_BYTES))
+        self.wfile = DeadlineWriter(self.connection, deadline)
 
     def do_GET(self) -> None:
         path, _, query = self.path.removeprefix("/").partition("?")
@@ -113,7 +114,6 @@ class _Handler(BaseHTTPRequestHandler):
             self._answer(refuse(HTTPStatus(code), HTTPStatus(code).phrase))
 
     def _answer(self, response: Response) -> None:
-        self.connection.settimeout(self._deadline.left() or 0.01)  # 0 would mean not to wait
         self.send_response(response.status)
         for name, value in response.headers.items():
             self.send_header(name, value)
