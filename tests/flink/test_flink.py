@@ -252,17 +252,20 @@ def test_a_killed_taskmanager_changes_nothing(cluster: Cluster, rng: Random, tmp
 def test_a_restart_hides_the_error_but_not_the_metric(cluster: Cluster, rng: Random, tmp_path: Path) -> None:
     """As the reference warns, the job fails, restarts, and then drops the record. ``numLateRecordsDropped`` shows the loss."""
     log = a_log(rng, late=0)
+    later = log[-1]["received"] + 60 * SECOND
+    closing = log[-1] | {"at": later, "received": later}
     checkpoints = {"execution.checkpointing.interval": "200 ms", "execution.checkpointing.dir": tmp_path.as_uri()}
 
     def submit() -> None:
         on = environment(cluster, 1, **checkpoints)
         create(on, tmp_path, **{"source.monitor-interval": "50 ms"})
-        write(log[1:], tmp_path / "records" / "1.csv")
+        write([*log[1:], closing], tmp_path / "records" / "1.csv")
         run_on_flink(TUMBLING, on)
 
     with running(cluster, submit) as submitted:
         [job] = cluster.running_jobs()
-        until(lambda: read(tmp_path / "results"))  # Flink commits them with a checkpoint.
+        # Wait for a checkpoint after the file's last record. From an earlier checkpoint, the job would get a watermark again.
+        until(lambda: sum(int(count) for _, _, count, *_ in read(tmp_path / "results")) == len(log[1:]))
         assert sum(until(lambda: cluster.late_records(job))) == 0
         write(log[:1], tmp_path / "records" / "2.csv")
         until(lambda: sum(cluster.late_records(job)) == 1)
