@@ -131,8 +131,9 @@ def test_a_connection_to_a_node_of_a_cluster_is_replaced(start_server, idle):
             opened = link.connections
             link.drop_silently()
             deliver(Writer(cluster, "events", clock=Clock()))
-        assert link.connections == opened + 1
-    assert node.client.xlen("events") == 1
+            assert link.connections == opened + 1
+            deliver_around_a_drop(cluster, link)
+    assert node.client.xlen("events") == 3
 
 
 def test_a_lost_server_costs_only_one_timeout(client, link, idle, monkeypatch):

@@ -82,7 +82,10 @@ def _answers_like_new_connection(connection: Any, pool: Any) -> bool:
         return _answers_soon(connection, pool)
     # The server may be busy and accept no new connection, so wait for the rest of the client's timeout.
     timeout_s = pool.connection_kwargs.get("socket_timeout")
-    return not timeout_s or bool(connection.can_read(max(0, sent_at + timeout_s - monotonic())))
+    if not timeout_s:
+        return True
+    left_s = max(0, sent_at + timeout_s - monotonic())
+    return bool(connection.can_read(left_s))
 
 
 def _answers_new_connection(pool: Any) -> bool:
