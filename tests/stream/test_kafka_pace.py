@@ -95,3 +95,29 @@ def test_a_stalled_probe_does_not_lengthen_the_calls(fixed_s, per_pane_s):
     """Each twentieth call stalls for 4.9 s, so a call that otherwise takes over 1.1 s would overrun the poll interval."""
     calls = paced(Sink(fixed_s, per_pane_s, stall_chance=0.05, stall_s=4.9), 3600, SHORT_S)
     assert max(call.seconds for call in calls[1:]) < SHORT_S
+
+
+def test_a_stall_of_the_probe_is_not_taken_for_a_fixed_cost():
+    """The call with a single pane stalls for 30 s. The next calls stay short, so that a stop is still noticed soon."""
+    pace = Pace(DEFAULT_S / 3)
+    while pace.size > 1:
+        pace.took(0.01 * pace.size, pace.size)
+    pace.took(30, 1)
+    assert 0.01 * pace.size <= 0.5
+
+
+def test_bursts_get_short_calls_again_after_a_slow_period():
+    """A slow period has left a size that no burst of 200 panes fills. Each pane takes 10 ms."""
+    pace = Pace(DEFAULT_S / 3)
+    calls_of(pace, Sink(fixed_s=5, per_pane_s=0.01), 600)
+    assert pace.size > 200
+    for _ in range(100):
+        panes = min(pace.size, 200)
+        pace.took(0.01 * panes, panes)
+    assert 0.01 * pace.size <= 0.5
+
+
+def test_a_high_fixed_cost_leaves_room_for_a_stall():
+    """Eight times the fixed cost exceeds a third of the poll interval. The calls still leave 5.1 of its 6 s for a rare stall."""
+    calls = paced(Sink(0.3, 0.001, stall_chance=0.002, stall_s=5.1), 3600, SHORT_S)
+    assert 5.1 < max(call.seconds for call in calls) < SHORT_S
