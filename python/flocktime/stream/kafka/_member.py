@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, TopicPartition
 
-from flocktime._common.log import logger
+from flocktime._common.log import is_due, logger
 from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
 
 #: The timeout of the first request for the committed offsets. It is short, because the stop flag is checked only between
@@ -46,6 +46,8 @@ _TRANSIENT: Final = {
 #: The errors for an unknown topic or partition. They occur if the topic was deleted, but a single reply from a broker with
 #: stale metadata causes them too.
 _UNKNOWN: Final = {KafkaError.UNKNOWN_TOPIC_OR_PART, KafkaError._UNKNOWN_TOPIC, KafkaError._UNKNOWN_PARTITION}
+#: The shortest time between two log lines about a topic's failed authentication.
+_REPORT_EVERY_S: Final = 60.0
 
 
 class MustRejoin(Exception):
@@ -70,6 +72,33 @@ def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
     return defaults | config | _OWN_SETTINGS
 
 
+def _with_authentication_log(settings: dict[str, Any], topic: str) -> dict[str, Any]:
+    """Return the settings with an ``error_cb`` that logs a failed authentication, and then calls the caller's ``error_cb``.
+
+    The client reports that failure only to this callback, and keeps retrying. Raising an error instead would end a collector
+    that can survive an outage of its token service.
+    """
+    settings = dict(settings)
+    # The client merges this deprecated dictionary over the other settings, so an ``error_cb`` in it would replace ours.
+    settings.update(settings.pop("default.topic.config", {}))
+    callback = settings.get("error_cb", lambda _: None)
+    if not callable(callback):
+        return settings  # The client rejects it with a ``TypeError``.
+
+    def on_error(error: KafkaError) -> None:
+        if error.code() == KafkaError._AUTHENTICATION and is_due(("Kafka authentication", topic), _REPORT_EVERY_S):
+            logger("flocktime.stream").error(
+                "%s: authentication with Kafka has failed, so this member may read nothing while it keeps retrying. If the "
+                "credentials have changed, correct the sasl settings in config, and restart this program. If you use tokens, "
+                "check the service that issues them. The client reports: %s",
+                topic,
+                error.str(),
+            )
+        callback(error)
+
+    return settings | {"error_cb": on_error}
+
+
 class Member:
     """One client in a consumer group. A rebalance calls ``on_assign`` and ``on_revoke`` from within ``poll`` or ``close``.
 
@@ -91,7 +120,7 @@ class Member:
         on_revoke: Callable[[list[int]], None],
     ) -> None:
         settings = consumer_settings(config)
-        self._consumer = Consumer(settings)
+        self._consumer = Consumer(_with_authentication_log(settings, topic.name))
         self._topic = topic
         self._on_assign = on_assign
         self._on_revoke = on_revoke
