@@ -1,6 +1,7 @@
 """Connections that a firewall drops silently, and uploads that outlast the client's timeout."""
 
 import asyncio
+import subprocess
 import threading
 from contextlib import aclosing
 from unittest.mock import MagicMock
@@ -8,12 +9,14 @@ from unittest.mock import MagicMock
 import pytest
 import redis
 import redis.asyncio
+import trustme
 
 import flocktime.stream as fs
 from flocktime import Clock
 from flocktime.stream.redis import Writer, _dropped, results_async
 from tests.addresses import free_port
 from tests.distance import DelayingProxy
+from tests.processes.children import forked
 from tests.redis_streams.collecting import PATIENCE_S, calls, fill, set_constants
 from tests.redis_streams.server import Sentinel, connect
 from tests.waiting import until
@@ -42,6 +45,10 @@ def url_of(link):
 def deliver(writer):
     writer.push({})
     writer.flush(PATIENCE_S)
+
+
+def accepted_connections(client):
+    return client.info("stats")["total_connections_received"]
 
 
 def deliver_around_a_drop(client, *links):
@@ -136,17 +143,106 @@ def test_a_connection_to_a_node_of_a_cluster_is_replaced(start_server, idle):
     assert node.client.xlen("events") == 3
 
 
+def with_cache(url, monkeypatch):
+    """Return a client with client-side caching, which redis-py otherwise allows only from Redis 7.4."""
+    cache = pytest.importorskip("redis.cache")
+    monkeypatch.setattr(redis.connection.CacheProxyConnection, "MIN_ALLOWED_VERSION", "7.0.0")
+    return connect(url, protocol=3, cache_config=cache.CacheConfig(), **PATIENT)
+
+
+def test_an_unread_invalidation_does_not_hide_a_dropped_connection(client, link, idle, monkeypatch):
+    """The server has sent the invalidation before the firewall dropped the connection."""
+    shared = with_cache(url_of(link), monkeypatch)
+    with shared.client() as borrower:
+        borrower.get("settings")
+        client.set("settings", 1)
+        until(borrower.connection.can_read)
+    link.drop_silently()
+    deliver(Writer(shared, "events", clock=Clock()))
+    assert client.xlen("events") == 1
+
+
+@pytest.mark.parametrize("kind", ["plain", "blocking", "single", "cache"])
+@pytest.mark.parametrize("state", ["closed by the server", "closed by the client"])
+def test_only_the_call_itself_connects(server, client, monkeypatch, kind, state):
+    """If the server were lost, a test that connects would double the wait for the timeout."""
+    if kind == "cache":
+        shared = with_cache(server.url, monkeypatch)
+    elif kind == "blocking":
+        shared = redis.Redis(connection_pool=redis.BlockingConnectionPool.from_url(server.url, **PATIENT))
+    else:
+        shared = connect(server.url, single_connection_client=kind == "single", **PATIENT)
+    connection_id = shared.client_id()
+    if state == "closed by the server":
+        client.client_kill_filter(_id=connection_id)
+    else:
+        shared.connection_pool.disconnect()
+    before = accepted_connections(client)
+    _dropped.close_if_dropped(shared, "events")
+    assert accepted_connections(client) == before
+
+
+def test_only_the_call_itself_connects_after_a_fork(server, client, tmp_path):
+    """The parent's connection is open, but the child's pool would replace it."""
+    shared = connect(server.url, **PATIENT)
+    shared.client_id()
+    before = accepted_connections(client)
+    forked([lambda: _dropped.close_if_dropped(shared, "events")], tmp_path)
+    assert accepted_connections(client) == before
+
+
+def test_a_failing_test_does_not_delay_the_event(server, client, idle, monkeypatch, caplog):
+    """A program's own kind of pool can lack the undocumented attributes of redis-py."""
+    monkeypatch.setattr(_dropped, "_lends_without_connecting", MagicMock(side_effect=AttributeError))
+    deliver(Writer(connect(server.url), "events", clock=Clock()))
+    assert (client.xlen("events"), caplog.messages) == (1, [])
+
+
+DISTANT_JOB = """
+import sys, redis
+from flocktime import Clock
+from flocktime.stream.redis import Writer, _dropped, _sender
+
+_dropped.SILENCE_S = 0.02
+_sender.EXIT_S = 3600
+client = redis.Redis.from_url(sys.argv[1], ssl_ca_certs=sys.argv[2], client_name="job", socket_timeout=3600)
+client.get("settings")
+print("connected", flush=True)
+input()
+Writer(client, "events", clock=Clock()).push({})
+"""
+
+
+def test_an_exit_over_a_slow_link_waits_for_no_second_handshake(start_server, python, tmp_path):
+    """The connection for the comparison gives up before its own ``PING``, and the event uses the job's connection."""
+    authority, trusted, identity = trustme.CA(), tmp_path / "authority.pem", tmp_path / "identity.pem"
+    authority.cert_pem.write_to_path(trusted)
+    authority.issue_cert("127.0.0.1").private_key_and_cert_chain_pem.write_to_path(identity)
+    port, files = free_port(), ["--tls-cert-file", identity, "--tls-key-file", identity]
+    client = start_server("--tls-port", port, "--tls-auth-clients", "no", *files).client
+    with DelayingProxy(port) as link:
+        url = f"rediss://127.0.0.1:{link.port}"
+        job = python("-c", DISTANT_JOB, url, trusted, stdin=subprocess.PIPE, stdout=subprocess.PIPE)
+        assert job.stdout.readline() == "connected\n"
+        link.rtt_s = 0.4
+        job.communicate("\n")
+        assert link.connections <= 2
+    assert client.xlen("events") == 1
+    assert calls(client, "ping") == 1
+
+
 def test_a_lost_server_costs_only_one_timeout(client, link, idle, monkeypatch):
     """The new connection has used up the timeout, and the address now leads to another server, as after a failover."""
     waited_s = []
 
-    def time_out(_pool):
+    def time_out(_pool, _older):
         waited_s.append(PATIENT["socket_timeout"])
         return False
 
     monkeypatch.setattr(_dropped, "_answers_new_connection", time_out)
     monkeypatch.setattr(_dropped, "monotonic", lambda: sum(waited_s))
     deliver_around_a_drop(connect(url_of(link), **PATIENT), link)
+    assert waited_s
     assert client.xlen("events") == 2
 
 
