@@ -1,5 +1,8 @@
 """A running Kafka collector logs a failed authentication, keeps retrying, and leaves the caller's ``error_cb`` working."""
 
+import _thread
+from functools import partial
+from operator import call
 from types import SimpleNamespace
 
 import pytest
@@ -89,6 +92,17 @@ def test_an_exception_of_the_callback_is_raised_by_the_poll(config_with):
     member.join()
     with pytest.raises(SystemExit, match="no broker"):
         until(lambda: member.poll(1, 0.01) or not problems)
+    member.close()
+
+
+def test_ctrl_c_during_an_outage_stays_a_keyboard_interrupt():
+    """If the signal's handler runs inside ``error_cb``, confluent-kafka 2.16 raises ``SystemError`` instead."""
+    member = real_member({})
+    member.join()
+    # No Python code runs between these two calls, so the signal is still pending when the client reports the refused connection.
+    calls = [_thread.interrupt_main, partial(member._consumer.consume, 1, 0.5)]
+    with pytest.raises(KeyboardInterrupt):
+        list(map(call, calls))
     member.close()
 
 

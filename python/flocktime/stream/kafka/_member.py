@@ -72,28 +72,21 @@ def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
     return defaults | config | _OWN_SETTINGS
 
 
-def _with_authentication_log(settings: dict[str, Any], topic: str) -> dict[str, Any]:
-    """Return the settings with an ``error_cb`` that logs a failed authentication, and then calls the caller's ``error_cb``.
-
-    The client reports that failure only to this callback, and keeps retrying. Raising an error instead would end a collector
-    that can survive an outage of its token service.
-    """
+def _collecting_errors(settings: dict[str, Any], errors: list[KafkaError]) -> dict[str, Any]:
+    """Return the settings with an ``error_cb`` that appends to ``errors``, and then calls the caller's ``error_cb``."""
     settings = dict(settings)
     # The client merges this deprecated dictionary over the other settings, so an ``error_cb`` in it would replace ours.
     settings.update(settings.pop("default.topic.config", {}))
-    callback = settings.get("error_cb", lambda _: None)
+    if "error_cb" not in settings:
+        # A signal handler would run inside a Python function, and confluent-kafka 2.16 turns the handler's exception, such as
+        # ``KeyboardInterrupt``, into a ``SystemError``. No handler runs inside a built-in method.
+        return settings | {"error_cb": errors.append}
+    callback = settings["error_cb"]
     if not callable(callback):
         return settings  # The client rejects it with a ``TypeError``.
 
     def on_error(error: KafkaError) -> None:
-        if error.code() == KafkaError._AUTHENTICATION and is_due(("Kafka authentication", topic), _REPORT_EVERY_S):
-            logger("flocktime.stream").error(
-                "%s: authentication with Kafka has failed, so this member may read nothing while it keeps retrying. If the "
-                "credentials have changed, correct the sasl settings in config, and restart this program. If you use tokens, "
-                "check the service that issues them. The client reports: %s",
-                topic,
-                error.str(),
-            )
+        errors.append(error)
         callback(error)
 
     return settings | {"error_cb": on_error}
@@ -120,7 +113,8 @@ class Member:
         on_revoke: Callable[[list[int]], None],
     ) -> None:
         settings = consumer_settings(config)
-        self._consumer = Consumer(_with_authentication_log(settings, topic.name))
+        self._errors: list[KafkaError] = []
+        self._consumer = Consumer(_collecting_errors(settings, self._errors))
         self._topic = topic
         self._on_assign = on_assign
         self._on_revoke = on_revoke
@@ -155,6 +149,7 @@ class Member:
             KafkaException: The client has reported an error from which it does not recover.
         """
         items = self._consumer.consume(most, timeout_s)
+        self._log_failed_authentication()
         if self._failure is not None:
             raise self._failure
         # On a live topic, the partitions alternate after almost every message, and each batch costs several calls of the client.
@@ -205,6 +200,22 @@ class Member:
             # ``_STATE`` means that this member has lost the partition, which is harmless.
             if code != KafkaError._STATE:
                 raise
+
+    def _log_failed_authentication(self) -> None:
+        """Log a failed authentication, which the client reports only to ``error_cb``. The client keeps retrying.
+
+        Raising an error instead would end a collector that can survive an outage of its token service.
+        """
+        failures = [error for error in self._errors if error.code() == KafkaError._AUTHENTICATION]
+        self._errors.clear()
+        if failures and is_due(("Kafka authentication", self._topic.name), _REPORT_EVERY_S):
+            logger("flocktime.stream").error(
+                "%s: authentication with Kafka has failed, so this member may read nothing while it keeps retrying. If the "
+                "credentials have changed, correct the sasl settings in config, and restart this program. If you use tokens, "
+                "check the service that issues them. The client reports: %s",
+                self._topic.name,
+                failures[0].str(),
+            )
 
     def _checked(self, number: int, items: list[Any]) -> Fetched:
         """Separate the messages of a partition from the errors and events among them."""
