@@ -10,6 +10,7 @@ from typing import Protocol
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
+from flocktime.stream.redis._entries import Batch
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._steps import Steps
 
@@ -25,6 +26,12 @@ class Sink(Protocol):
 
         ``abandoned`` is the engine that the collector has used so far. The returned engine replaces it.
         """
+
+    def note_batch(self, batch: Batch, /) -> None:
+        """Tell the sink which batch the collector is about to add to the windows."""
+
+    def note_omitted(self, pane: Pane, /) -> None:
+        """Tell the sink that it will not receive this pane, because the window may lack trimmed entries."""
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         """Receive an outcome, and return the pane that the collector must yield, if any."""
@@ -53,6 +60,12 @@ class CallerSink:
         engine, reached = yield from self._checkpoints.load()
         self._replay.begin(abandoned.windows, engine.windows)
         return engine, reached
+
+    def note_batch(self, _batch: Batch) -> None:
+        pass
+
+    def note_omitted(self, _pane: Pane) -> None:
+        pass
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         return self._replay.link(outcome) if isinstance(outcome, Pane) else None

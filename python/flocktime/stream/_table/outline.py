@@ -1,0 +1,56 @@
+"""``Outline``: the settings of a query that ``follow`` stores with its progress, so that ``flocktime compare`` need not guess.
+
+Every later version must be able to read the stored values: see ``docs/development/progress-format.md``.
+"""
+
+from __future__ import annotations
+
+from dataclasses import fields
+from typing import Any, Final, NamedTuple, Self, cast
+
+from flocktime.stream._definition import WindowedDefinition
+from flocktime.stream.times import UNITS, duration
+from flocktime.stream.windows import Session, Sliding, Tumbling
+
+_KINDS: Final = {"tumbling": Tumbling, "sliding": Sliding, "session": Session}
+
+
+class Outline(NamedTuple):
+    """The source, the windows and the delays of a query. Durations are in seconds."""
+
+    #: ``redis:STREAM`` or ``kafka:TOPIC``.
+    source: str
+    window: Tumbling | Sliding | Session
+    unit: str | None
+    max_delay: float
+    max_lead: float
+    lateness: float
+
+    @classmethod
+    def of(cls, source: str, windowed: WindowedDefinition) -> Self:
+        stream = windowed.stream
+        return cls(
+            source,
+            windowed.window,
+            stream.unit,
+            max_delay=cast("float", stream.max_delay or 0),
+            max_lead=cast("float", stream.max_lead),
+            lateness=cast("float", windowed.lateness),
+        )
+
+    def to_json(self) -> dict[str, Any]:
+        [kind] = (name for name, window_class in _KINDS.items() if isinstance(self.window, window_class))
+        arguments = {field.name: getattr(self.window, field.name) for field in fields(_KINDS[kind])}
+        return self._asdict() | {"window": {kind: arguments}}
+
+    @classmethod
+    def parse(cls, stored: Any) -> Self | None:
+        """Reverse ``to_json``. Return ``None`` if the outline is missing, or is not known to this version."""
+        try:
+            [(kind, arguments)] = stored["window"].items()
+            if stored["unit"] not in (None, *UNITS):
+                return None
+            delays = {name: duration(name, stored[name]) for name in ("max_delay", "max_lead", "lateness")}
+            return cls(str(stored["source"]), _KINDS[kind](**arguments), stored["unit"], **delays)
+        except (AttributeError, LookupError, TypeError, ValueError):
+            return None
