@@ -12,8 +12,8 @@ import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime._logs import files
+from flocktime.cli._shared.time_range import instant, time_range
 from flocktime.cli.merge.options import zone_rule
-from flocktime.cli.merge.time_range import instant, time_range
 from flocktime.integrations.headers import extract
 from tests.logs.samples import TRACEBACK, at_s, text_of
 

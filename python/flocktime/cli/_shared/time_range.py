@@ -1,4 +1,4 @@
-"""``--since`` and ``--until``: times as people type them, or copy them from a log."""
+"""``--since``, ``--until`` and ``--at``: times as people type them, or copy them from a log."""
 
 from __future__ import annotations
 
@@ -37,13 +37,18 @@ class TimeRange(NamedTuple):
 
 
 def instant(text: str) -> str:
-    """The type of both options. It turns an age into a time, and only checks other times, whose date may depend on the logs."""
+    """The type of these options. It turns an age into a time, and only checks other times, whose date may depend on the logs."""
     text = text.strip()
     if text == "now" or re.fullmatch(rf"-?(?:{_AMOUNT} ?)+(?:ago)?", text):
         age_s = sum(float(number) * _SECONDS[unit[0]] for number, unit in re.findall(_AMOUNT, text))
         return (_1970 + timedelta(seconds=max(0, time.time() - age_s))).isoformat()
     _read(text, UTC, time.time_ns() // 1000)
     return text
+
+
+def past_instant(text: str) -> int:
+    """The type of ``--at``, in microseconds since 1970. The default zone is UTC, and a time of day is its last occurrence."""
+    return _read(instant(text), UTC, time.time_ns() // 1000 - _HALF_DAY_US).us
 
 
 def time_range(since: str | None, until: str | None, zone: tzinfo | None, end_us: int) -> TimeRange:

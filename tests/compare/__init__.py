@@ -1,0 +1,1 @@
+"""``flocktime compare``."""

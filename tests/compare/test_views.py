@@ -1,0 +1,80 @@
+"""The SQL that ``compare`` prints, for a first and a second change."""
+
+import pytest
+
+from tests.compare.topic import at, counts
+
+
+@pytest.mark.parametrize("unit", [None, "s", "ms"])
+@pytest.mark.parametrize("selected", ["*", "key, window_end"])
+def test_a_second_change_keeps_the_first_table(topic, unit, selected):
+    """The view keeps its name and its columns. It has the bot until 12:05, and again after 12:08."""
+    topic.change_query(counts(unit=unit), counts(without="bot", unit=unit))
+    topic.database.sql(f'CREATE VIEW "Daily use" AS SELECT {selected} FROM old')
+    topic.switch(300)
+    topic.follow("third", counts(unit=unit))
+    tables = "new", "third"
+    assert topic.compare(tables=tables)["earliest_cut"] == at(300)
+    assert f"switches to new only at {at(300)}" in topic.compare(240, tables)["problem"]
+    topic.switch(480, tables)
+    assert topic.rows_by_user('"Daily use"') == {"ann": 9, "bot": 6}
+    assert len(topic.database.sql('SELECT * FROM "Daily use"')[0]) == (10 if selected == "*" else 2)
+
+
+def test_a_cut_can_be_moved(topic):
+    topic.change_query()
+    topic.switch(480)
+    topic.switch(240)
+    assert topic.rows_by_user("new_view") == {"ann": 9, "bot": 4}
+
+
+def test_a_view_does_not_lose_a_table_that_was_left_out(topic):
+    topic.change_query()
+    topic.switch(300)
+    topic.follow("third")
+    assert "has already switched from old to new" in topic.compare(480, ("old", "third"))["problem"]
+
+
+@pytest.mark.parametrize(
+    "query",
+    [
+        "SELECT * FROM old WHERE kind = 'on-time'",
+        "SELECT key, count(*) AS rows FROM old GROUP BY key",
+        "SELECT DISTINCT key FROM old",
+        "SELECT * FROM old WHERE window_end > '2026-03-01 12:01:00.000000+00:00'",
+    ],
+)
+def test_other_views_are_named_but_not_rewritten(topic, query):
+    topic.change_query()
+    topic.database.sql(f"CREATE VIEW report AS {query}")
+    found = topic.compare(300)
+    assert found["sql"].startswith('CREATE VIEW "new_view"')
+    assert any("'report' reads old" in each for each in found["warnings"])
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_a_view_keeps_its_options(topic):
+    """``CREATE OR REPLACE VIEW`` would remove them."""
+    topic.change_query()
+    topic.database.sql("CREATE VIEW report WITH (security_barrier) AS SELECT * FROM old")
+    assert "report" not in topic.compare(300)["sql"]
+
+
+def test_columns_are_matched_by_name(topic):
+    """A migration has created the new table with its columns in another order."""
+    topic.change_query()
+    topic.database.sql("ALTER TABLE new RENAME TO first")
+    columns = "kind, window_start, window_end, value, key, partition, epoch, revision, key_id, run"
+    topic.database.sql(f"CREATE TABLE new AS SELECT {columns} FROM first")
+    topic.switch(300)
+    assert topic.rows_by_user("new_view") == {"ann": 9, "bot": 5}
+
+
+def test_a_table_can_be_named_like_a_keyword(topic):
+    topic.send(range(0, 610, 10))
+    topic.follow("order")
+    topic.follow("group", counts(without="bot"))
+    topic.switch(300, ("order", "group"))
+    topic.switch(360, ("order", "group"))
+    assert topic.rows_by_user("group_view") == {"ann": 9, "bot": 6}
