@@ -5,6 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 
 from flocktime.stream._saving.damage import Damage, DamagedState
+from flocktime.stream._table.store import CHANGED_QUERY
 from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
 from flocktime.stream.kafka._member import Member
 from flocktime.stream.kafka._outcomes import RecordsDeleted
@@ -63,7 +64,8 @@ class Group:
         numbers = sorted(losses)
         what = "; ".join(f"{topic.name}[{number}] {losses[number]}" for number in numbers)
         return RecordsDeleted(
-            f"{what}. To continue with what Kafka has, stop all members and run: {self._reset_command(numbers)}"
+            f"{what}. {CHANGED_QUERY}. "
+            f"To continue with what Kafka has, stop all members and run: {self._reset_command(numbers)}"
         )
 
     def _damaged(self, number: int, damage: Damage) -> DamagedState:
