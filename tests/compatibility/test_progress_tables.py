@@ -4,7 +4,6 @@
 
 import json
 import pickle
-import re
 import threading
 from contextlib import suppress
 
@@ -21,6 +20,10 @@ from tests.tables.storage import database  # noqa: F401  # a fixture
 
 QUERY = fs.Stream().window(fs.Tumbling(60)).agg(n=fs.count())
 TABLES = "on_redis", "on_kafka", "flocktime_progress", "flocktime_checkpoints"
+LATER_DETAILS = {
+    "version-1": ["query", "gap_from_ms", "gap_until_ms", "omitted_until_ms", "kept_from_ms"],
+    "version-2": [],
+}
 
 
 def follow_redis(url, client, *seconds):
@@ -56,9 +59,18 @@ def contents(connection):
             if state := row.get("state"):
                 row["state"] = state[:8], pickle.loads(state[14:])
             if details := row.get("details"):
-                row["details"] = re.sub(r'"table_oid": \d+', '"table_oid": 0', details)
+                row["details"] = json.loads(details) | {"table_oid": 0}
         found[name] = columns, rows
     return found
+
+
+def without_later_details(written, version):
+    """Remove the optional keys of ``details`` that the format's later versions have added."""
+    _, rows = written["flocktime_progress"]
+    for row in rows:
+        for key in LATER_DETAILS[version]:
+            del row["details"][key]
+    return written
 
 
 @pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")
@@ -69,7 +81,7 @@ def test_both_directions(database, folder, monkeypatch):  # noqa: F811
     with Server() as server:
         marks = write(database.url, server.client)
         assert marks == json.loads((folder / "marks.json").read_text())
-        written = contents(database.connection)
+        written = without_later_details(contents(database.connection), folder.name)
         for name in TABLES:
             database.sql(f"DROP TABLE {name}")
         for statement in (folder / f"{database.kind}.sql").read_text().split(";\n"):

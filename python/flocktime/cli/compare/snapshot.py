@@ -7,12 +7,15 @@ import sqlite3
 from collections.abc import Iterator
 from contextlib import closing, contextmanager
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import Any, Final, NamedTuple
 
 from flocktime.cli._shared.console import CommandError, escaped, require
 from flocktime.stream._table.connecting import Location
 from flocktime.stream._table.database import WAIT_S, Rows, shown
 from flocktime.stream._table.postgresql import connection_settings
+
+#: A faster ``json.loads`` for text without surrounding whitespace. It runs twice for each changed row.
+_scan: Final = json.JSONDecoder().raw_decode
 
 
 class ReadFailed(CommandError):
@@ -38,7 +41,7 @@ class Dialect(NamedTuple):
     quotient: str
 
 
-POSTGRESQL = Dialect(
+POSTGRESQL: Final = Dialect(
     select_columns="""SELECT attname, atttypid = 'numeric'::regtype FROM pg_attribute
         WHERE attrelid = to_regclass('"{name}"') AND attnum > 0 AND NOT attisdropped ORDER BY attnum""",
     # ``CREATE OR REPLACE`` would remove options such as ``security_invoker``.
@@ -50,7 +53,7 @@ POSTGRESQL = Dialect(
     seconds="ceil(date_part('epoch', {0}))",
     quotient="ceil({0} / {1})",
 )
-SQLITE = Dialect(
+SQLITE: Final = Dialect(
     select_columns="SELECT name, lower(type) = 'numeric' FROM pragma_table_info('{name}')",
     select_views="SELECT name, sql, TRUE FROM sqlite_master WHERE type = 'view' ORDER BY 1",
     replace_view="BEGIN IMMEDIATE;\nDROP VIEW {name};\nCREATE VIEW {name} AS\n{query};\nCOMMIT;",
@@ -121,7 +124,7 @@ def _are_equal_json(one: str | None, other: str | None) -> bool:
     """As in PostgreSQL's ``jsonb``, the order of the aggregates does not matter, and 7 equals 7.0."""
     if one is None or other is None:
         return False
-    return bool(json.loads(one) == json.loads(other))
+    return bool(_scan(one)[0] == _scan(other)[0])
 
 
 def _first_line(error: Exception) -> str:

@@ -38,19 +38,20 @@ class Outline(NamedTuple):
             lateness=cast("float", windowed.lateness),
         )
 
-    def to_json(self) -> dict[str, Any]:
+    def to_json(self) -> list[Any]:
+        """Return a list instead of an object, because each commit stores it, and the names would triple its cost."""
         [kind] = (name for name, window_class in _KINDS.items() if isinstance(self.window, window_class))
-        arguments = {field.name: getattr(self.window, field.name) for field in fields(_KINDS[kind])}
-        return self._asdict() | {"window": {kind: arguments}}
+        arguments = [getattr(self.window, field.name) for field in fields(_KINDS[kind])]
+        return [self.source, self.unit, self.max_delay, self.max_lead, self.lateness, kind, *arguments]
 
     @classmethod
     def parse(cls, stored: Any) -> Self | None:
         """Reverse ``to_json``. Return ``None`` if the outline is missing, or is not known to this version."""
         try:
-            [(kind, arguments)] = stored["window"].items()
-            if stored["unit"] not in (None, *UNITS):
+            source, unit, max_delay, max_lead, lateness, kind, *arguments = stored
+            if unit is not None and unit not in UNITS:
                 return None
-            delays = {name: duration(name, stored[name]) for name in ("max_delay", "max_lead", "lateness")}
-            return cls(str(stored["source"]), _KINDS[kind](**arguments), stored["unit"], **delays)
-        except (AttributeError, LookupError, TypeError, ValueError):
+            delays = [duration("a delay", each) for each in (max_delay, max_lead, lateness)]
+            return cls(str(source), _KINDS[kind](*arguments), unit, *delays)
+        except (LookupError, TypeError, ValueError):
             return None
