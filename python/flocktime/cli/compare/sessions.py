@@ -69,8 +69,9 @@ class SessionSwitch(Switch):
         """The sessions that start within one gap of such an event may continue it. ``latest`` ensures that they have ended."""
         last_start = event_time + _gap(self._new.query) + MILLISECOND
         ends = [last_start + 1]
-        ends += (int(MILLISECOND * each.details.omitted_until_ms) for each in self._new.table.partitions.values())
         for table, _ in self._old, self._new:
+            # An omitted session has no row, so a split with it cannot be found.
+            ends += (int(MILLISECOND * each.details.omitted_until_ms) for each in table.partitions.values())
             [(end,)] = self._snapshot.select(
                 f"SELECT max(window_end) FROM {table.sql} WHERE window_start <= {self._literal(last_start)}"
             )
