@@ -210,3 +210,13 @@ def test_each_accepted_view_equals_a_count_of_the_events(database, rng, campaign
             note_features(trial, outcomes)
     print(f"cuts: {dict(tally)}", "right cuts were refused because:", *causes.most_common(12), sep="\n")
     assert not wrong, "\n".join(wrong)
+
+
+@pytest.mark.parametrize("seed", [151, 180])
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_failover_that_also_loses_the_checkpoint(database, monkeypatch, capsys, seed):
+    """The collector starts again at the oldest entry, but its gap ends only after the lost entries."""
+    history = History(seed, database, monkeypatch)
+    outcomes = Trial(history, database, capsys).play()
+    assert "a failover" in history.features
+    assert [cut for cut, found, faults in outcomes if faults and found["problem"] is None] == []
