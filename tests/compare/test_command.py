@@ -1,5 +1,6 @@
 """The report of ``flocktime compare``, its arguments and its errors."""
 
+import time
 from pathlib import Path
 
 import pytest
@@ -7,6 +8,7 @@ import pytest
 import flocktime.stream as fs
 from tests.addresses import refusing_server
 from tests.compare.topic import MINUTES, at, counts
+from tests.stream.kafka_cluster import START_MS
 
 only_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 
@@ -123,6 +125,19 @@ def test_a_wrong_table_gets_a_clear_message(topic, name, message):
     topic.database.sql("CREATE TABLE batch AS SELECT * FROM new")
     code, text = topic.run(topic.database.url, "old", name)
     assert (code, message in text) == (2, True)
+
+
+@only_sqlite
+def test_another_kind_of_file_is_refused(topic):
+    code, text = topic.run(__file__, "old", "new")
+    assert (code, "file is not a database" in text) == (2, True)
+
+
+@only_sqlite
+def test_a_time_of_day_that_is_still_to_come_is_not_read_as_yesterday(topic, monkeypatch):
+    topic.change_query()
+    monkeypatch.setattr(time, "time_ns", lambda: (START_MS + 610_000) * 10**6)
+    assert f"{at(900)} is too late" in topic.run(topic.database.url, "old", "new", "--at", "12:15")[1]
 
 
 @only_sqlite

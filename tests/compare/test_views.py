@@ -32,7 +32,8 @@ def test_a_view_does_not_lose_a_table_that_was_left_out(topic):
     topic.change_query()
     topic.switch(300)
     topic.follow("third")
-    assert "has already switched from old to new" in topic.compare(480, ("old", "third"))["problem"]
+    for cut in None, 480:
+        assert "has already switched from old to new" in topic.compare(cut, ("old", "third"))["problem"]
 
 
 @pytest.mark.parametrize(

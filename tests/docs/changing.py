@@ -197,7 +197,7 @@ def follow_the_guide(database, *, send, adapt, trim, retire, **variables):
             assert "calls_2" not in database.sql("SELECT pg_get_viewdef('calls')")[0][0]
             run_script(database, sql)
 
-        assert_shown("are final", printed("are final. Once").stdout)
+        assert_shown("may stop, provided", printed("may stop, provided").stdout)
         stop(old)
         retire()
 

@@ -46,9 +46,9 @@ def instant(text: str) -> str:
     return text
 
 
-def past_instant(text: str) -> int:
-    """The type of ``--at``, in microseconds since 1970. The default zone is UTC, and a time of day is its last occurrence."""
-    return _read(instant(text), UTC, time.time_ns() // 1000 - _HALF_DAY_US).us
+def nearest_instant(text: str) -> int:
+    """The type of ``--at``, in microseconds since 1970. The default zone is UTC, and a time of day is the nearest such time."""
+    return _read(instant(text), UTC, time.time_ns() // 1000).us
 
 
 def time_range(since: str | None, until: str | None, zone: tzinfo | None, end_us: int) -> TimeRange:

@@ -6,7 +6,7 @@ import argparse
 from typing import Final
 
 from flocktime.cli._shared.console import CommandError
-from flocktime.cli._shared.time_range import past_instant
+from flocktime.cli._shared.time_range import nearest_instant
 
 DESCRIPTION: Final = """\
 Compare the result tables of two queries that Table.follow runs on the same Redis stream or Kafka topic. Shows how many rows
@@ -22,7 +22,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
     parser.add_argument("new", metavar="NEW", help="the table of the new query")
     parser.add_argument(
         "--at",
-        type=past_instant,
+        type=nearest_instant,
         metavar="TIME",
         help="the cut to check, such as 2027-01-04T12:00Z or 12:00. A time without an offset is in UTC",
     )
@@ -39,10 +39,13 @@ def run(options: argparse.Namespace) -> int:
 
     try:
         location = locate(options.database)
-        check_name(options.old)
-        check_name(options.new)
     except ValueError as error:
         raise CommandError(str(error)) from None
+    for argument, name in ("OLD", options.old), ("NEW", options.new):
+        try:
+            check_name(name)
+        except ValueError as error:
+            raise CommandError(f"{argument} is not the name of a result table: {error}") from None
     if options.old == options.new:
         raise CommandError(f"OLD and NEW are both {options.old}. Run the new query into a table of its own")
     with snapshot_of(location) as snapshot:

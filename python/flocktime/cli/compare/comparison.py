@@ -138,10 +138,18 @@ def _warnings_about_collectors(snapshot: Snapshot, old: ResultTable, new: Result
                 "It cannot report events that the source has lost since then."
             )
     if new.bad / max(new.records, 1) > old.bad / max(old.records, 1) + MORE_BAD:
+        advice = "Check the new collector's log for a misspelt column."
+        if _counts_omitted_windows(new):
+            advice = "That is normal on a trimmed topic, where each omitted window counts as bad, if the number stops rising."
         yield (
             f"{new.name} has rejected {new.bad:,} of {new.records:,} records as bad, but {old.name} only {old.bad:,} of "
-            f"{old.records:,}. Check the new collector's log for a misspelt column. On Kafka, omitted windows count as bad too."
+            f"{old.records:,}. {advice}"
         )
+
+
+def _counts_omitted_windows(table: ResultTable) -> bool:
+    is_on_kafka = table.outline is not None and table.outline.source.startswith("kafka:")
+    return is_on_kafka and any(each.details.omitted_until_ms for each in table.partitions.values())
 
 
 def _warnings_about_old_rows(old: ResultTable, cut: int) -> Iterator[str]:

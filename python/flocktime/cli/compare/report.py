@@ -11,7 +11,7 @@ from flocktime.cli._shared.console import escaped
 from flocktime.cli.compare.comparison import Comparison
 from flocktime.cli.compare.moments import text_of
 
-WIDTH: Final = 100
+WIDTH: Final = 85
 
 
 def as_json(found: Comparison, exit_code: int) -> str:
@@ -45,8 +45,8 @@ def as_json(found: Comparison, exit_code: int) -> str:
 
 
 def as_text(found: Comparison) -> str:
-    sections = [_counts(found), _examples(found), _cuts(found), _advice(found)]
-    paragraphs = ["\n".join(lines) for lines in sections]
+    paragraphs = ["\n".join(lines) for lines in (_counts(found), _examples(found), _cuts(found))]
+    paragraphs += _advice(found)
     paragraphs.append(found.sql or "")
     return "\n\n".join(each for each in paragraphs if each)
 
@@ -87,10 +87,10 @@ def _advice(found: Comparison) -> Iterator[str]:
 
 def _when_to_stop(found: Comparison, cut: int, final_until: int) -> str:
     if found.may_old_stop:
-        return f"The rows of {found.old} up to {text_of(cut)} are final. Once the view has that cut, their collector may stop."
+        return f"The collector of {found.old} may stop, provided that your view has the cut {text_of(cut)}."
     return (
-        f"Keep the collector of {found.old} running, because its rows are final only up to {text_of(final_until)}. "
-        f"It may stop once this time has reached the cut, {text_of(cut)}."
+        f"Keep the collector of {found.old} running. Late events can still change its rows after {text_of(final_until)}, "
+        f"and that time must first reach the cut {text_of(cut)}."
     )
 
 

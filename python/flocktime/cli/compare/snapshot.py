@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sqlite3
 from collections.abc import Iterator
-from contextlib import closing, contextmanager
+from contextlib import ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -109,15 +109,16 @@ def _postgresql(address: str) -> Iterator[Snapshot]:
 def _sqlite(path: str) -> Iterator[Snapshot]:
     if not Path(path).is_file():
         raise CommandError(f"there is no file {shown(path)}. Pass the path of an SQLite file, or a postgresql:// URL")
-    try:
-        connection = sqlite3.connect(f"{Path(path).resolve().as_uri()}?mode=ro", timeout=WAIT_S, uri=True)
-    except sqlite3.Error as error:
-        raise CommandError(f"cannot open {shown(path)}: {error}") from None
-    with closing(connection):
+    with ExitStack() as stack:
+        try:
+            connection = sqlite3.connect(f"{Path(path).resolve().as_uri()}?mode=ro", timeout=WAIT_S, uri=True)
+            stack.callback(connection.close)
+            connection.execute("BEGIN")
+            connection.execute("SELECT count(*) FROM sqlite_master")  # Only a read shows that the file is no database.
+        except sqlite3.Error as error:
+            raise CommandError(f"cannot open {shown(path)}: {error}") from None
         connection.create_function("equal_json", 2, _are_equal_json, deterministic=True)
-        snapshot = Snapshot(connection, SQLITE)
-        snapshot.select("BEGIN")
-        yield snapshot
+        yield Snapshot(connection, SQLITE)
 
 
 def _are_equal_json(one: str | None, other: str | None) -> bool:

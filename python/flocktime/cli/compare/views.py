@@ -61,9 +61,14 @@ class Views:
         return max((cut for cut in cuts if cut is not None), default=None)
 
     def limits(self) -> Iterator[Limit]:
-        """Yield each earlier cut to the old table. A cut before it would make the view repeat windows."""
+        """Yield each earlier cut to the old table. A cut before it would make the view repeat windows. Raises ``Unsafe``."""
         for view in self._views:
             last = self._up_to_old(view)[-1]
+            if last.table != self._old.name and view.columns is not None:
+                raise Unsafe(
+                    f"the view {short_repr(view.name)} has already switched from {self._old.name} to {last.table}. "
+                    f"Compare that table with {self._new.name}, or let the view end with {self._old.name} again"
+                )
             if last.table == self._old.name and last.after is not None:
                 time = text_of(last.after)
                 yield Limit(last.after, f"the view {short_repr(view.name)} switches to {last.table} only at {time}")
@@ -82,13 +87,7 @@ class Views:
         for view in self._views:
             if view.columns is None:
                 continue
-            branches = self._up_to_old(view)
-            if branches[-1].table != self._old.name:
-                raise Unsafe(
-                    f"the view {short_repr(view.name)} has already switched from {self._old.name} to {branches[-1].table}. "
-                    f"Compare that table with {self._new.name}, or let the view end with {self._old.name} again"
-                )
-            query = self._query(branches, view.columns, cut)
+            query = self._query(self._up_to_old(view), view.columns, cut)
             statements.append(self._snapshot.dialect.replace_view.format(name=_quoted(view.name), query=query))
         if statements:
             return "\n".join(statements)
