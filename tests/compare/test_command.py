@@ -155,6 +155,7 @@ def test_a_missing_file_is_not_created(topic, tmp_path):
         "postgresql://ann@SERVER/shop?password=secret old new",
         "postgresql://ann:my@secret@SERVER/shop old new",
         "mysql://ann:secret@SERVER/shop old new",
+        "host=here user=ann dbname=shop password=secret old new",
         "old new postgresql://ann:secret@SERVER/shop",
         "results.db old new postgresql://ann:secret@SERVER/shop",
         "results.db old new --at postgresql://ann@SERVER/shop?password=secret",

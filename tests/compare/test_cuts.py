@@ -1,6 +1,7 @@
 """Which cuts are safe. Each case is small enough to check by hand."""
 
 import json
+from datetime import timedelta
 
 import pytest
 
@@ -63,6 +64,21 @@ def test_calendar_days_are_cut_at_local_midnight(topic):
     topic.follow("old", counts(days))
     topic.follow("new", counts(days, without="bot"))
     assert cuts(topic.compare()) == ("2026-03-01T23:00:00Z", "2026-03-29T22:00:00Z")
+
+
+class Minutes(fs.Tumbling):
+    pass
+
+
+@pytest.mark.parametrize("window", [Minutes(60), fs.Tumbling("day", timedelta(0), "UTC")])
+def test_a_restart_is_no_gap(topic, window):
+    """The stored outline equals the query's outline, however the program has written the window."""
+    topic.send(range(0, 3 * 86_400, 43_200))
+    topic.follow("old", counts(window))
+    topic.follow("new", counts(window))
+    earliest = topic.compare()["earliest_cut"]
+    topic.follow("new", counts(window))
+    assert topic.compare()["earliest_cut"] == earliest is not None
 
 
 def test_a_recreated_topic_counts_as_a_gap(topic):

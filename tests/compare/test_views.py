@@ -79,3 +79,33 @@ def test_a_table_can_be_named_like_a_keyword(topic):
     topic.switch(300, ("order", "group"))
     topic.switch(360, ("order", "group"))
     assert topic.rows_by_user("group_view") == {"ann": 9, "bot": 6}
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+@pytest.mark.parametrize("written", ["main.old", "[old]", "`old`", "/* the first query */ old"])
+def test_sqlite_finds_each_spelling_of_a_table(topic, written):
+    topic.change_query()
+    topic.database.sql(f"CREATE VIEW report AS SELECT * FROM {written}")
+    topic.switch(300)
+    assert topic.rows_by_user("report") == {"ann": 9, "bot": 5}
+
+
+@pytest.mark.parametrize(
+    ("database", "view", "cut"),
+    [
+        ("sqlite", "report", "2026-03-01 12:05:00+02:00"),  # SQLite compares this as text, and ignores its offset.
+        pytest.param("postgresql", "reports.report", "2026-03-01 12:05:00Z", marks=pytest.mark.processes),
+    ],
+    indirect=["database"],
+)
+def test_no_view_is_printed_that_lacks_an_earlier_table(topic, view, cut):
+    """The existing view cannot be rewritten, because of its time or its schema."""
+    topic.change_query()
+    topic.follow("third")
+    query = f"SELECT * FROM old WHERE window_end <= '{cut}' UNION ALL SELECT * FROM new WHERE window_end > '{cut}'"
+    if "." in view:
+        topic.database.sql("CREATE SCHEMA IF NOT EXISTS reports")
+    topic.database.sql(f"CREATE VIEW {view} AS {query}")
+    found = topic.compare(480, ("new", "third"))
+    assert found["sql"].startswith("-- ")
+    assert any(f"{view!r} reads new" in each for each in found["warnings"])

@@ -45,8 +45,10 @@ POSTGRESQL: Final = Dialect(
     select_columns="""SELECT attname, atttypid = 'numeric'::regtype FROM pg_attribute
         WHERE attrelid = to_regclass('"{name}"') AND attnum > 0 AND NOT attisdropped ORDER BY attnum""",
     # ``CREATE OR REPLACE`` would remove options such as ``security_invoker``.
-    select_views="""SELECT relname, pg_get_viewdef(oid), relkind = 'v' AND reloptions IS NULL FROM pg_class
-        WHERE relkind IN ('v', 'm') AND pg_table_is_visible(oid) AND relnamespace <> 'pg_catalog'::regnamespace
+    # A view outside the search path is reported with its schema, but not replaced.
+    select_views="""SELECT CASE WHEN pg_table_is_visible(oid) THEN relname::text ELSE oid::regclass::text END,
+            pg_get_viewdef(oid), relkind = 'v' AND reloptions IS NULL AND pg_table_is_visible(oid) FROM pg_class
+        WHERE relkind IN ('v', 'm') AND relnamespace NOT IN ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)
         ORDER BY 1""",
     replace_view="CREATE OR REPLACE VIEW {name} AS\n{query};",
     are_equal="{0} = {1}",

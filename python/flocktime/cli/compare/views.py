@@ -17,7 +17,10 @@ from flocktime.cli.compare.tables import COLUMNS, ResultTable
 _NOISE: Final = re.compile(
     r"^CREATE\s+VIEW\s+[^(]*?\sAS\b|::(timestamp with time zone|bigint|numeric)|[();]", re.IGNORECASE
 )
-_TIME: Final = r"('[\d :.+-]+'|[\d.]+)"
+#: A string, which stays, or what SQLite keeps of the typed text: comments, the quotes of names, and the schema ``main``.
+_SPELLING: Final = re.compile(r"""('[^']*')|--[^\n]*|/\*.*?\*/|["`\[\]]|\bmain\b["`\]]?\.""", re.DOTALL)
+#: SQLite compares dates as text, so a bound with another offset than UTC does not mean what it says.
+_TIME: Final = r"('[\d-]+(?: [\d:.]+(?:\+00|\+00:00)?)?'|[\d.]+)"
 #: A branch that only selects columns from one table, within a period.
 _PLAIN: Final = re.compile(
     rf"SELECT (\*|\w+(?: ?, ?\w+)*) FROM \w+( WHERE window_end ?> ?{_TIME})?( (WHERE|AND) window_end ?<= ?{_TIME})?",
@@ -50,7 +53,7 @@ class Views:
         self._unit = unit
         self._views = []
         for name, definition, is_replaceable in snapshot.select(snapshot.dialect.select_views):
-            query = " ".join(_NOISE.sub(" ", (definition or "").replace('"', "")).split())
+            query = " ".join(_NOISE.sub(" ", _SPELLING.sub(r"\1", definition or "")).split())
             if re.search(rf"\b(FROM|JOIN) {old.name}\b(?!\.)", query, re.IGNORECASE):
                 view = self._parse(name, query)
                 self._views.append(view if is_replaceable else view._replace(columns=None))
@@ -91,6 +94,10 @@ class Views:
             statements.append(self._snapshot.dialect.replace_view.format(name=_quoted(view.name), query=query))
         if statements:
             return "\n".join(statements)
+        if any(len(view.branches) > 1 for view in self._views):
+            # A new view would lack the earlier tables of that complex view.
+            time = literal(cut, self._unit)
+            return f"-- Take {self._old.sql} WHERE window_end <= {time}, and {self._new.sql} WHERE window_end > {time}."
         query = self._query([Branch(self._old.name)], ["*"], cut)
         return f'CREATE VIEW "{self._new.name}_view" AS\n{query};'
 

@@ -31,7 +31,7 @@ class Outline(NamedTuple):
         stream = windowed.stream
         return cls(
             source,
-            windowed.window,
+            _plain(windowed.window),
             stream.unit,
             max_delay=cast("float", stream.max_delay or 0),
             max_lead=cast("float", stream.max_lead),
@@ -55,3 +55,12 @@ class Outline(NamedTuple):
             return cls(str(source), _KINDS[kind](*arguments), unit, *delays)
         except (LookupError, TypeError, ValueError):
             return None
+
+
+def _plain(window: Tumbling | Sliding | Session) -> Tumbling | Sliding | Session:
+    """Return the window as ``parse`` reads it back: without a subclass, and without a calendar window's ``timedelta(0)``."""
+    if isinstance(window, Tumbling):
+        return Tumbling(window.size, window.offset or 0, window.zone)
+    if isinstance(window, Sliding):
+        return Sliding(window.size, window.every)
+    return Session(window.gap)
