@@ -24,7 +24,7 @@ pub(crate) fn bounded_reading(
     match source {
         // Bypass `Counted`, which extrapolates from a cached reading. That reading can be up to a millisecond old, so it may not
         // include the flock's latest correction.
-        Source::Counted(source) => bounded_reading(source.base(), clockbound),
+        Source::Counted(_) | Source::OsCounted(_) => bounded_reading(source.uncached(), clockbound),
         Source::Steered(source) => match source.bounded_reading() {
             Ok(reading) if reading.bound.is_some() => Ok(reading),
             _ => bounded_reading(source.base(), clockbound),

@@ -3,8 +3,8 @@
 use std::sync::{Arc, OnceLock};
 
 use flocktime_core::{
-    CountedSource, GuidanceSource, ManualSource, OsSource, Reading, SkewedSource, SourceFailed, SteeredSource,
-    TimeSource,
+    CountedSource, GuidanceSource, ManualSource, OsCounter, OsSource, Reading, SkewedSource, SourceFailed,
+    SteeredSource, TimeSource,
 };
 use flocktime_os::sys::Tsc;
 use pyo3::gc::{PyTraverseError, PyVisit};
@@ -14,11 +14,19 @@ use pyo3::types::PyInt;
 use crate::errors::{source_error, wrong_type};
 use crate::source_classes::{PyFlockSource, PyManualSource, PySkewedSource};
 
-/// The time source of a Python `Clock`.
+/// A plain reading of the OS clock costs little more than an extrapolation, so only a loop gains from a renewal.
+const MISSES_OF_OS_CLOCK: u8 = 8;
+/// An extrapolation with the raw clock saves less than one with the CPU counter. A typical request, with one `update` and three
+/// `now`, would not earn back a renewal.
+const MISSES_WITHOUT_COUNTER: u8 = 4;
+
+/// The time source of a Python `Clock`. A cache is always the outermost layer.
 #[derive(Clone)]
 pub(crate) enum Source {
     /// Caches a reading of another source for up to a millisecond, and extrapolates from it with the CPU counter.
     Counted(Arc<CountedSource<Source, Tsc>>),
+    /// Like `Counted`, but extrapolates with the OS's raw clock.
+    OsCounted(Arc<CountedSource<Source, OsCounter>>),
     Os(OsSource),
     /// The time of a flock. [`SteeredSource`] describes what happens while no flock steers the clock.
     Steered(Arc<SteeredSource<Source, dyn GuidanceSource>>),
@@ -33,7 +41,7 @@ impl Source {
         // The default source is created once, so that the clocks that use it share one calibration of the CPU counter. The
         // initialisation runs no Python code, so `os.fork()` cannot interrupt it.
         static OS_CLOCK: OnceLock<Source> = OnceLock::new();
-        let Some(source) = source else { return Ok(OS_CLOCK.get_or_init(|| Self::Os(OsSource).counted()).clone()) };
+        let Some(source) = source else { return Ok(OS_CLOCK.get_or_init(Self::os_clock).clone()) };
         if let Ok(manual) = source.cast::<PyManualSource>() {
             Ok(Self::Manual(manual.get().0.clone()))
         } else if let Ok(skewed) = source.cast::<PySkewedSource>() {
@@ -47,38 +55,66 @@ impl Source {
         }
     }
 
-    /// Creates a source that applies a flock's `steering` to `base`.
-    pub(crate) fn steered(base: Self, steering: Arc<dyn GuidanceSource>) -> Self {
-        Self::Steered(Arc::new(SteeredSource::new(base, steering))).counted()
+    /// Creates a source that reads the OS clock, with a cache if the CPU counter can be trusted.
+    fn os_clock() -> Self {
+        let source = Self::Os(OsSource);
+        match Tsc::trusted() {
+            Some(tsc) => Self::Counted(Arc::new(CountedSource::new(source, tsc).tolerating(MISSES_OF_OS_CLOCK))),
+            None => source,
+        }
     }
 
-    /// Wraps this source in a `CountedSource` if the CPU counter can be trusted.
-    fn counted(self) -> Self {
-        match Tsc::trusted() {
-            Some(counter) => Self::Counted(Arc::new(CountedSource::new(self, counter))),
-            None => self,
+    /// Creates a source that applies a flock's `steering` to `base`. A cache then saves several clock readings per timestamp.
+    pub(crate) fn steered(base: Self, steering: Arc<dyn GuidanceSource>) -> Self {
+        let source = Self::Steered(Arc::new(SteeredSource::new(base, steering)));
+        if !source.advances_in_real_time() {
+            return source; // A cache would add real time to a test's simulated time.
         }
+        if let Some(tsc) = Tsc::trusted() {
+            return Self::Counted(Arc::new(CountedSource::new(source, tsc)));
+        }
+        // On such a machine, a test can rely on seeing each step of its `SkewedSource` at once.
+        if source.is_on_os_clock()
+            && let Some(counter) = OsCounter::if_fast()
+        {
+            return Self::OsCounted(Arc::new(CountedSource::new(source, counter).tolerating(MISSES_WITHOUT_COUNTER)));
+        }
+        source
+    }
+
+    /// Returns this source without its cache, if it has one.
+    pub(crate) fn uncached(&self) -> &Self {
+        match self {
+            Self::Counted(source) => source.base(),
+            Self::OsCounted(source) => source.base(),
+            other => other,
+        }
+    }
+
+    /// Returns the source from which all time comes: the OS clock, a `ManualSource` or a callable.
+    fn origin(&self) -> &Self {
+        match self.uncached() {
+            Self::Steered(source) => source.base().origin(),
+            Self::Skewed(source) => source.base().origin(),
+            other => other,
+        }
+    }
+
+    fn advances_in_real_time(&self) -> bool {
+        matches!(self.origin(), Self::Os(_))
     }
 
     /// Whether this is the OS clock, or a flock's time that is based on the OS clock.
     pub(crate) fn is_on_os_clock(&self) -> bool {
-        match self {
-            Self::Counted(source) => source.base().is_on_os_clock(),
+        match self.uncached() {
             Self::Steered(source) => source.base().is_on_os_clock(),
-            Self::Os(_) => true,
-            Self::Manual(_) | Self::Skewed(_) | Self::Python(_) => false,
+            other => matches!(other, Self::Os(_)),
         }
     }
 
     /// Whether the time comes from a `ManualSource`, which only a test advances. Code that waits for this source must poll it.
     pub(crate) fn is_moved_by_hand(&self) -> bool {
-        match self {
-            Self::Counted(source) => source.base().is_moved_by_hand(),
-            Self::Steered(source) => source.base().is_moved_by_hand(),
-            Self::Skewed(source) => source.base().is_moved_by_hand(),
-            Self::Manual(_) => true,
-            Self::Os(_) | Self::Python(_) => false,
-        }
+        matches!(self.origin(), Self::Manual(_))
     }
 
     /// Reports the Python callable, if any, to the garbage collector.
@@ -89,6 +125,7 @@ impl Source {
     fn inner(&self) -> &dyn TimeSource {
         match self {
             Self::Counted(source) => &**source,
+            Self::OsCounted(source) => &**source,
             Self::Os(source) => source,
             Self::Steered(source) => &**source,
             Self::Manual(source) => source,
@@ -104,6 +141,12 @@ impl Source {
     }
 }
 
+/// This is a separate function, so that the inlined path for the CPU counter stays short.
+#[inline(never)]
+fn os_counted_wall_us(source: &CountedSource<Source, OsCounter>) -> Result<i64, SourceFailed> {
+    source.wall_us()
+}
+
 impl TimeSource for Source {
     fn wall_ns(&self) -> Result<i64, SourceFailed> {
         self.inner().wall_ns()
@@ -113,9 +156,18 @@ impl TimeSource for Source {
     fn wall_us(&self) -> Result<i64, SourceFailed> {
         match self {
             Self::Counted(source) => source.wall_us(),
+            Self::OsCounted(source) => os_counted_wall_us(source),
             Self::Os(source) => source.wall_us(),
             other => other.uncommon_wall_us(),
         }
+    }
+
+    fn is_cached(&self) -> bool {
+        self.inner().is_cached()
+    }
+
+    fn fresh_wall_us(&self) -> Result<i64, SourceFailed> {
+        self.inner().fresh_wall_us()
     }
 
     fn monotonic_ns(&self) -> u64 {
@@ -138,6 +190,7 @@ impl TimeSource for Source {
     fn max_drift_us(&self, configured: Option<u64>) -> Option<u64> {
         match self {
             Self::Counted(source) => source.max_drift_us(configured),
+            Self::OsCounted(source) => source.max_drift_us(configured),
             Self::Steered(source) => source.max_drift_us(configured),
             Self::Os(_) | Self::Manual(_) | Self::Skewed(_) | Self::Python(_) => configured,
         }
@@ -148,10 +201,7 @@ impl TimeSource for Source {
     }
 
     fn entered_child(&self) {
-        match self {
-            Self::Counted(source) => source.base().entered_child(),
-            other => other.inner().entered_child(),
-        }
+        self.uncached().inner().entered_child();
     }
 }
 

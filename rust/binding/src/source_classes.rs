@@ -83,7 +83,7 @@ impl PySkewedSource {
     fn new(offset: Argument<'_>, ppm: Argument<'_>, source: Option<&Bound<'_, PyAny>>) -> PyResult<Self> {
         let ppm = ppm.or(0.0, parts_per_million)?;
         let offset_us = offset.or(0, |value| seconds_us("offset", value, true))?;
-        let base = Source::from_python(source)?;
+        let base = Source::from_python(source)?.uncached().clone();
         if !base.rereadable() {
             return Err(PyTypeError::new_err("source must be None, a ManualSource or a SkewedSource"));
         }

@@ -47,6 +47,20 @@ pub trait TimeSource: Send + Sync {
         Ok(self.wall_ns()?.div_euclid(1000))
     }
 
+    /// Returns whether [`TimeSource::wall_us`] may extrapolate from an earlier reading. It can then miss a step or a suspend.
+    fn is_cached(&self) -> bool {
+        false
+    }
+
+    /// Like [`TimeSource::wall_us`], but discards any cached reading.
+    ///
+    /// # Errors
+    ///
+    /// As [`TimeSource::wall_ns`].
+    fn fresh_wall_us(&self) -> Result<i64, SourceFailed> {
+        self.wall_us()
+    }
+
     /// Nanoseconds since a fixed start. They never go back.
     fn monotonic_ns(&self) -> u64;
 

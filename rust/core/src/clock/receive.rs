@@ -102,6 +102,11 @@ impl<S: TimeSource> Clock<S> {
         on_drift: Option<OnDrift>,
         trusted: bool,
     ) -> Result<Timestamp, ClockError> {
+        // A timestamp may only seem too far ahead, because the source has not noticed a step or a suspend yet.
+        let latest = merge::latest_accepted(physical, &self.policies());
+        if self.source.is_cached() && remotes.iter().any(|remote| remote.physical_us() > latest) {
+            physical = self.read_fresh_physical()?;
+        }
         let policies = Policies { on_drift: on_drift.unwrap_or(self.policies.on_drift), ..self.policies() };
         let mut applied = Vec::new();
         let mut raised = false;

@@ -23,6 +23,7 @@ impl TimeSource for OsSource {
     }
 
     #[cfg(any(target_os = "linux", target_os = "android"))]
+    #[inline]
     fn raw_ns(&self) -> u64 {
         let time = clock_gettime(ClockId::MonotonicRaw);
         time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64
