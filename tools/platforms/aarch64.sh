@@ -1,4 +1,5 @@
 # Linux on ARM: single processes under qemu-user, and host pages on a real kernel under qemu-system. Sourced by run.sh.
+# flocktime uses no CPU counter on ARM, so these steps also test clocks, flocks and host pages without it.
 
 aarch64_root=$work/aarch64
 aarch64_python=$aarch64_root/usr/bin/python

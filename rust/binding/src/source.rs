@@ -67,7 +67,7 @@ impl Source {
     /// Creates a source that applies a flock's `steering` to `base`. A cache then saves several clock readings per timestamp.
     pub(crate) fn steered(base: Self, steering: Arc<dyn GuidanceSource>) -> Self {
         let source = Self::Steered(Arc::new(SteeredSource::new(base, steering)));
-        if !source.advances_in_real_time() {
+        if source.is_moved_by_hand() {
             return source; // A cache would add real time to a test's simulated time.
         }
         if let Some(tsc) = Tsc::trusted() {
@@ -91,19 +91,6 @@ impl Source {
         }
     }
 
-    /// Returns the source from which all time comes: the OS clock, a `ManualSource` or a callable.
-    fn origin(&self) -> &Self {
-        match self.uncached() {
-            Self::Steered(source) => source.base().origin(),
-            Self::Skewed(source) => source.base().origin(),
-            other => other,
-        }
-    }
-
-    fn advances_in_real_time(&self) -> bool {
-        matches!(self.origin(), Self::Os(_))
-    }
-
     /// Whether this is the OS clock, or a flock's time that is based on the OS clock.
     pub(crate) fn is_on_os_clock(&self) -> bool {
         match self.uncached() {
@@ -114,7 +101,11 @@ impl Source {
 
     /// Whether the time comes from a `ManualSource`, which only a test advances. Code that waits for this source must poll it.
     pub(crate) fn is_moved_by_hand(&self) -> bool {
-        matches!(self.origin(), Self::Manual(_))
+        match self.uncached() {
+            Self::Steered(source) => source.base().is_moved_by_hand(),
+            Self::Skewed(source) => source.base().is_moved_by_hand(),
+            other => matches!(other, Self::Manual(_)),
+        }
     }
 
     /// Reports the Python callable, if any, to the garbage collector.
