@@ -199,6 +199,21 @@ def test_a_line_that_was_cut_off_is_ignored(tmp_path: Path, monkeypatch: pytest.
     assert f"1 span(s) or line(s) ignored, first at {path}:{len(texts) + 1}: invalid JSON" in " ".join(found.notes)
 
 
+@pytest.mark.parametrize("start", ["{\n", "[\n{\n", "[{\r\n", '{"data": [\n{', '{"version": 1,\n'])
+def test_indented_json_is_not_called_invalid(tmp_path: Path, monkeypatch: pytest.MonkeyPatch, start: str) -> None:
+    """Beside a large file, its lines are ignored. The note names the remedy, however the first line ends."""
+    monkeypatch.setattr(lines, "SMALL", 0)
+    large, indented = tmp_path / "spans.jsonl", tmp_path / "download.json"
+    write(large, requests(random.Random(2), odd=False))
+    end = "]" * start.count("[") + "}" * (start.count("{") - 1)
+    indented.write_text(f'{start}  "resourceSpans": []\n}}{end}\n')
+    json.loads(indented.read_text())
+    _, notes = calls_in_lines([large, indented])
+    (note,) = (note for note in notes if f"{indented}:1:" in note)
+    assert "jq -c" in note
+    assert "invalid" not in note
+
+
 @pytest.mark.parametrize("odd", [False, True])
 def test_both_readers_find_the_same_calls(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, odd: bool, campaign: bool

@@ -13,7 +13,7 @@ from functools import cached_property
 from typing import Any, ClassVar, Final, NamedTuple
 
 from flocktime.replay._origins import Origin
-from flocktime.replay.formats.json_documents import documents
+from flocktime.replay.formats.json_documents import InvalidJson, documents
 from flocktime.replay.formats.json_spans import Documents
 from flocktime.replay.formats.span_fields import (
     _SESSION,
@@ -43,6 +43,12 @@ HEAD: Final = 1 << 16
 
 #: The text of a note in the report. A count is printed before this text.
 DIVIDED: Final = "trace(s) extend over too much of the log, and were judged in parts"
+#: The reason for ignoring a line whose document seems to continue on the next line. Such JSON may well be valid. The fallback
+#: reader could read it, but would apply its size limits to all files.
+_INDENTED: Final = (
+    f"the document does not end on this line, which is required beside more than {SMALL >> 20} MiB of JSON Lines. "
+    "Convert indented JSON with jq -c"
+)
 
 #: A minimal valid span. To interpret a few fields on their own, we add them to this span and pass the result to ``SpanReader``.
 _SPAN: Final = {"traceId": "1", "spanId": "1", "startTimeUnixNano": 1000}
@@ -196,8 +202,10 @@ class Lines:
         readable = text.readable(line.decode(errors="surrogateescape").rstrip("\n"), number)
         spans: list[Span] = []
         for _, document, *_ in documents(iter((readable,)), without_unused_tags):
-            if isinstance(document, LogError):
+            if isinstance(document, InvalidJson):
                 document.line = number
+                if document.is_cut and readable.rstrip().endswith(("{", "[", ",")):
+                    document.reason = _INDENTED
             spans += found.read(document, number)
         if number == self._leading + 1:
             self._leading = number
