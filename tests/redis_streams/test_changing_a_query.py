@@ -93,6 +93,18 @@ class TestInPlace:
             collect_one(client, database, counts(**change), CALL)
 
 
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_collector_logs_each_changed_aggregate_once_per_start(client, database, caplog):
+    """It restores the checkpoint of Redis, and also the checkpoint of its table."""
+    collect_one(client, database, counts(routes=fs.collect("route")), CALL)
+    collect_one(client, database, counts(last=fs.max("route")), CALL)
+    assert caplog.text.count("are discarded: routes") == 1
+    assert caplog.text.count("when they were added: last") == 1
+    collect_one(client, database, counts(last=fs.max("route")), CALL)
+    assert caplog.text.count("are discarded: routes") == 1
+    assert caplog.text.count("when they were added: last") == 2
+
+
 def test_a_look_at_the_results_changes_nothing(client, capsys):
     for ms in PAST, PAST + 1:
         client.xadd("events", {"flocktime": str(Timestamp(1000 * ms)), "json": json.dumps(CALL)})
