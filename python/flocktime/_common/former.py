@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import sys
 
-from flocktime._common.former_names import ATTRIBUTES, JSON_KEYS, MEMBERS, MODULES, PICKLED
+from flocktime._common.former_names import ADVICE, ATTRIBUTES, JSON_KEYS, MEMBERS, MODULES, PICKLED
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
@@ -91,7 +91,12 @@ def _finder(asked: str, home: str) -> Callable[[str], Any]:
         if name not in renamed and (asked == home or is_private):
             raise AttributeError(f"module {asked!r} has no attribute {name!r}")
         path = renamed.get(name, f"{home}.{name}")
-        value = resolve_name(path)
+        try:
+            value = resolve_name(path)
+        except AttributeError:
+            if asked in ADVICE:
+                raise AttributeError(f"module {asked!r} has no attribute {name!r}. {ADVICE[asked]}") from None
+            raise
         if name == "__all__":  # for ``from module import *``
             value = [*value, *renamed]
         warn(f"{asked}.{name}", path)
