@@ -5,6 +5,8 @@ use crate::time_source::{OsSource, TimeSource};
 
 /// A renewal of the cached reading must fit into [`BRACKET_NS`]. It reads up to four clocks, and does other work.
 const READINGS_PER_RENEWAL: usize = 6;
+/// This many readings take more than a microsecond, which is the resolution of the wall clock on macOS.
+const WALL_READINGS: usize = 200;
 
 /// The OS's raw clock as a [`Counter`], for machines whose CPU counter cannot be trusted.
 ///
@@ -17,10 +19,13 @@ impl OsCounter {
     /// Returns the counter, unless the raw clock is too slow or too coarse to count with.
     ///
     /// If each reading needs a system call, no renewal would fit into its time limit. A clock that stands still during this test
-    /// advances in large steps, so timestamps would lag by up to one step.
+    /// advances in large steps, so timestamps would lag by up to one step. If the wall clock stands still, a tool such as
+    /// libfaketime has frozen it, and an extrapolation would let it run.
     pub fn if_fast() -> Option<Self> {
-        let is_usable = (0..TRIES).any(|_| (1..=BRACKET_NS).contains(&duration_of_a_renewal_ns()));
-        is_usable.then_some(Self(()))
+        let wall_ns = OsSource.wall_ns();
+        let is_fast = (0..TRIES).any(|_| (1..=BRACKET_NS).contains(&duration_of_a_renewal_ns()));
+        let is_running = (0..WALL_READINGS).any(|_| OsSource.wall_ns() != wall_ns);
+        (is_fast && is_running).then_some(Self(()))
     }
 }
 

@@ -52,7 +52,7 @@ pub trait TimeSource: Send + Sync {
         false
     }
 
-    /// Like [`TimeSource::wall_us`], but discards any cached reading.
+    /// Like [`TimeSource::wall_us`], but never extrapolates. It discards a cached reading that has missed a step.
     ///
     /// # Errors
     ///

@@ -18,7 +18,7 @@ impl<S: TimeSource> Clock<S> {
     /// The errors of [`Clock::now`]. Also [`EpochRefusal::Top`] if the clock is in the last epoch, and
     /// [`EpochRefusal::NeedsForce`] if `force` is false.
     pub fn advance_epoch(&self, reason: &str, force: bool) -> Result<Timestamp, ClockError> {
-        let mut physical = self.read_physical()?;
+        let mut physical = self.read_fresh_physical()?;
         let issued = self.issue(&mut physical, |state, physical| {
             let epoch = state.epoch();
             let refuse = |why| ClockError::Epoch { remote: None, epoch, proposed: u32::from(epoch) + 1, why };
@@ -46,7 +46,7 @@ impl<S: TimeSource> Clock<S> {
         if self.state.shared().is_some() {
             return Err(ClockError::Shared { node: self.latest().node() });
         }
-        let wall_us = self.source.wall_us()?;
+        let wall_us = self.source.fresh_wall_us()?;
         // No error is returned from here on. The node id must be generated after the source is read, because a source written in
         // Python may fork. Parent and child would otherwise get the same id.
         self.fixed_node.store(false, Ordering::Relaxed);
