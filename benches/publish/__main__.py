@@ -49,9 +49,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def _parser() -> argparse.ArgumentParser:
     """This is not ``command.parser``, because that module needs flocktime to be installed."""
     parser = argparse.ArgumentParser(prog="python -m benches publish", description=__doc__.partition("\n")[0])
-    parser.add_argument(
-        "page", nargs="?", choices=PAGES, help="measure only this page, or only the section on distance"
-    )
+    parser.add_argument("page", nargs="?", choices=PAGES, help="measure only this page, or only these sections")
     parser.add_argument("--check", action="store_true", help="exit with 1 if a figure has moved since the previous run")
     return parser
 

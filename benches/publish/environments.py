@@ -17,15 +17,20 @@ __all__ = ["PublishError", "check_machine", "install", "install_kafka", "output_
 ROOT = Path(__file__).parents[2]
 HOME = ROOT / ".check/publish"
 KAFKA_JARS = ROOT / ".check/kafka"
+POSTGRES_PROGRAMS = {"pg_ctlcluster": "apt-get install postgresql"}
 REDIS_PROGRAMS = {"redis-server": "apt-get install redis-server"}
 KAFKA_PROGRAMS = {"java": "apt-get install default-jre-headless", "mvn": "apt-get install maven"}
 #: The programs that each page needs, with their source.
-PROGRAMS = {"parts": REDIS_PROGRAMS, "distance": REDIS_PROGRAMS | KAFKA_PROGRAMS, "engines": KAFKA_PROGRAMS}
+PROGRAMS = {
+    "conditions": {},
+    "parts": POSTGRES_PROGRAMS | REDIS_PROGRAMS,
+    "distance": POSTGRES_PROGRAMS | REDIS_PROGRAMS | KAFKA_PROGRAMS,
+    "engines": POSTGRES_PROGRAMS | KAFKA_PROGRAMS,
+}
 COMMON_PROGRAMS = {
     "cargo": "https://rustup.rs",
     "cc": "apt-get install build-essential",
     "micromamba": "https://mamba.readthedocs.io",
-    "pg_ctlcluster": "apt-get install postgresql",
 }
 
 

@@ -37,8 +37,11 @@ ENGINES = Environment("3.11", ("python=3.11",), ("comparison/engines.txt", "comp
 
 #: The jobs of each page, by the name under which the tables in ``tools/manual/figures`` find their records.
 PAGES = {
-    "parts": {
+    "conditions": {
         "threads": Job(FREE_THREADED, "benches buffer_threads"),  # It is first, because it fails on a busy machine.
+        "pauses": Job(GIL, "benches pauses"),
+    },
+    "parts": {
         "calls": Job(GIL, "flocktime bench --blocks 120 --seconds 20"),
         "calls without the GIL": Job(FREE_THREADED, "flocktime bench --blocks 120 --seconds 20"),
         "clocks": Job(GIL, "benches ratios"),

@@ -73,7 +73,7 @@ def test_a_failed_job_keeps_the_records(copy, monkeypatch, capsys):
 def test_missing_programs_are_named_before_anything_runs(monkeypatch, capsys):
     """The error says where to get them."""
     monkeypatch.setenv("PATH", "")
-    assert benches.main(["publish"]) == 2
+    assert benches.main(["publish", "parts"]) == 2
     assert "redis-server (apt-get install redis-server)" in capsys.readouterr().err
 
 

@@ -5,9 +5,10 @@ both threads began together and neither was preempted, because a thread that run
 A figure is the median CPU time of both threads per event. With two producers, it excludes removing the events.
 
 Two threads also call ``now()`` on one clock, beside ``time.time_ns()``. They reach a clock, a buffer or a queue through a local
-variable, except in the cases that name a global variable.
+variable, except in the cases that name a global variable. In the cases *with work*, a little arithmetic follows each call, and
+its time is part of both figures.
 
-Takes 25 s. Needs Linux, two idle cores and free-threaded Python.
+Takes 40 s. Needs Linux, two idle cores and free-threaded Python.
 """
 
 from __future__ import annotations
@@ -45,6 +46,9 @@ GLOBAL_BACKLOG = f"{BACKLOG}, global variable"
 GLOBAL_PRODUCERS = f"{PRODUCERS}, global variable"
 NOW = "two threads on one clock"
 GLOBAL_NOW = f"{NOW}, global variable"
+#: What a thread does between two calls in the cases with work. It uses only small integers, which are immortal, because the
+#: threads would contend for the reference count of any other constant.
+WORK = "number = 5" + "; number = number * 3 % 7" * 10
 #: The most CPU time, relative to the standard library.
 LIMITS = {
     BACKLOG: 1.0,
@@ -52,8 +56,12 @@ LIMITS = {
     POLLING: 0.6,
     PRODUCERS: None,
     GLOBAL_PRODUCERS: None,
+    f"{PRODUCERS}, with work": None,
+    f"{PRODUCERS}, with work, global variable": None,
     NOW: None,
     GLOBAL_NOW: None,
+    f"{NOW}, with work": None,
+    f"{NOW}, with work, global variable": None,
 }
 #: The statements of flocktime and of the standard library, which push, pop, and poll until an event arrives.
 OURS = {
@@ -104,6 +112,8 @@ class SpinBarrier:
 
 
 def _loop(statement: str, shared: object, case: str) -> Loop:
+    if "with work" in case:
+        statement = f"{statement}\n{WORK}"
     if not case.endswith("global variable"):
         return loop_of(statement, shared=shared, time=time)
     timer = Timer(statement, "import time", timer=clock_ns, globals={"shared": shared})
@@ -191,6 +201,8 @@ def measure(turns: int, seconds: float) -> Table:
     try:
         for case in LIMITS:
             _add_case(table, case, turns, seconds)
+        work = loop_of(WORK)
+        table.add("the work alone", median(work(BURST) for _ in range(MIN_BURSTS)) / len(BURST), "ns")
     finally:
         gc.enable()
     return table

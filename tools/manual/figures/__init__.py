@@ -3,8 +3,8 @@
 A document marks a generated block with ``<!-- figures: NAME -->`` and ``<!-- end -->``. ``NAME`` is a function in ``parts.py`` or
 ``engines.py`` that yields the rows of a table, or ``run`` for the paragraph that names the version and the machine.
 
-``distance.py`` and ``parts.py`` fill the same document, but each has its own run. The blocks of ``distance.py`` begin with
-``<!-- distance figures: NAME -->``.
+``conditions.py`` and ``distance.py`` fill the same document as ``parts.py``, but each has its own run. Their blocks begin with
+the module's name, as in ``<!-- distance figures: NAME -->``.
 """
 
 from __future__ import annotations
@@ -15,11 +15,11 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
-from tools.manual.figures import distance, engines, parts
+from tools.manual.figures import conditions, distance, engines, parts
 from tools.manual.figures.cells import Figure, markdown
 from tools.manual.figures.runs import ROOT, Run
 
-BLOCK = re.compile(r"<!-- (?P<marker>(?:distance )?figures): (?P<name>\w+) -->\n.*?<!-- end -->", re.DOTALL)
+BLOCK = re.compile(r"<!-- (?P<marker>(?:\w+ )?figures): (?P<name>\w+) -->\n.*?<!-- end -->", re.DOTALL)
 #: A figure has *moved* if it is this much greater in one run than in another.
 MOVE = 0.2
 
@@ -41,6 +41,9 @@ class Page(NamedTuple):
 PAGES = {
     "parts": Page(
         parts, ("docs/reference/benchmarks.md", "README.md"), "Unless a section names another run, all figures"
+    ),
+    "conditions": Page(
+        conditions, ("docs/reference/benchmarks.md",), "The figures in this section", "conditions figures"
     ),
     "distance": Page(distance, ("docs/reference/benchmarks.md",), "The figures in this section", "distance figures"),
     "engines": Page(engines, ("docs/reference/stream-engines.md",), "All figures on this page"),

@@ -148,20 +148,6 @@ def buffers(run: Run) -> Rows:
     yield "A `pop_async` that waits, relative to `asyncio.Queue`", Figure(waiting), ""
 
 
-def threads(run: Run) -> Rows:
-    costs = run["threads"]
-    cases = {
-        "one producer, one consumer with a backlog": "One producer, and one consumer with a backlog",
-        "two producers": "Two producers",
-        "two threads on one clock": "Two threads that call `now()`",
-    }
-    yield "CPU time per event, relative to the standard library", "Local variable", "Global variable"
-    yield "One producer, and one polling consumer", Figure(costs["one producer, one polling consumer: relative"]), ""
-    for case, label in cases.items():
-        ratios = costs[f"{case}: relative"], costs[f"{case}, global variable: relative"]
-        yield label, *map(Figure, ratios)
-
-
 def crates(run: Run) -> Rows:
     costs = run["crates"]
 
