@@ -1,3 +1,5 @@
+"""The fixtures ``database`` and ``topic``."""
+
 import pytest
 
 from tests.compare.topic import Topic

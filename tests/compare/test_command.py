@@ -31,6 +31,7 @@ def test_rows_are_counted_by_the_end_of_their_window(topic, unit):
 
 
 def test_the_order_of_aggregates_is_no_change(topic):
+    """SQLite compares values as JSON, as PostgreSQL does."""
     windows = fs.Stream(max_delay=1).window(MINUTES)
     topic.change_query(windows.agg(n=fs.count(), who=fs.first("user")), windows.agg(who=fs.first("user"), n=fs.count()))
     assert {(each["equal"], each["changed"]) for each in topic.compare()["periods"]} == {(1, 0)}
@@ -38,6 +39,7 @@ def test_the_order_of_aggregates_is_no_change(topic):
 
 @only_sqlite
 def test_the_text_ends_with_the_view(topic):
+    """The counts and the safe cuts come first, and the cut is printed in UTC."""
     topic.change_query()
     code, text = topic.run(topic.database.url, "old", "new", "--at", "2026-03-01 13:05+01:00")
     assert code == 0
@@ -54,6 +56,7 @@ def test_the_text_ends_with_the_view(topic):
 @only_sqlite
 @pytest.mark.parametrize("typed", ["2026-03-01T12:05Z", "2026-03-01 12:05", "1772366700", "1772366700000"])
 def test_times_are_read_as_in_other_commands(topic, typed):
+    """ISO 8601, a time without an offset, and Unix times give the same cut."""
     topic.change_query()
     code, text = topic.run(topic.database.url, "old", "new", "--at", typed)
     assert (code, "'2026-03-01 12:05:00.000000+00:00'" in text) == (0, True)
@@ -61,6 +64,7 @@ def test_times_are_read_as_in_other_commands(topic, typed):
 
 @only_sqlite
 def test_keys_cannot_control_the_terminal(topic):
+    """A key comes from the events, so its control characters are escaped."""
     topic.send(range(0, 200, 10), ["\x1b[2J"])
     topic.follow("old")
     topic.follow("new", fs.Stream(max_delay=1).window(MINUTES, by="user").agg(other=fs.count()))
@@ -70,12 +74,14 @@ def test_keys_cannot_control_the_terminal(topic):
 
 
 def test_a_misspelt_column_in_some_records_causes_a_warning(topic):
+    """The rows alone would look like the result of an intended filter."""
     stream = fs.Stream(max_delay=1).filter(lambda event: event["user"] == "ann" or event["usr"])
     topic.change_query(new=stream.window(MINUTES, by="user").agg(n=fs.count()))
     assert any("as bad" in each for each in topic.compare()["warnings"])
 
 
 def test_a_stopped_collector_causes_a_warning(topic):
+    """Its progress cannot reveal a later loss of events."""
     topic.change_query()
     topic.database.sql("UPDATE flocktime_progress SET updated_at = '2026-03-01 12:10:00' WHERE table_name = 'old'")
     assert any(f"old has stored nothing since {at(600)}" in each for each in topic.compare()["warnings"])
@@ -120,6 +126,7 @@ def test_select_is_the_only_privilege(topic):
     ],
 )
 def test_a_wrong_table_gets_a_clear_message(topic, name, message):
+    """Each mistake is wrong input, so the exit code is 2."""
     topic.change_query()
     topic.database.sql("CREATE TABLE people (name text)")
     topic.database.sql("CREATE TABLE batch AS SELECT * FROM new")
@@ -129,12 +136,14 @@ def test_a_wrong_table_gets_a_clear_message(topic, name, message):
 
 @only_sqlite
 def test_another_kind_of_file_is_refused(topic):
+    """It counts as wrong input, and not as a failed query."""
     code, text = topic.run(__file__, "old", "new")
     assert (code, "file is not a database" in text) == (2, True)
 
 
 @only_sqlite
 def test_a_time_of_day_that_is_still_to_come_is_not_read_as_yesterday(topic, monkeypatch):
+    """Yesterday's cut could be safe, and would then be accepted by mistake."""
     topic.change_query()
     monkeypatch.setattr(time, "time_ns", lambda: (START_MS + 610_000) * 10**6)
     assert f"{at(900)} is too late" in topic.run(topic.database.url, "old", "new", "--at", "12:15")[1]
@@ -142,6 +151,7 @@ def test_a_time_of_day_that_is_still_to_come_is_not_read_as_yesterday(topic, mon
 
 @only_sqlite
 def test_a_missing_file_is_not_created(topic, tmp_path):
+    """SQLite would otherwise create an empty database."""
     path = str(tmp_path / "absent.db")
     code, text = topic.run(path, "old", "new")
     assert (code, "there is no file" in text, Path(path).exists()) == (2, True, False)
@@ -162,6 +172,7 @@ def test_a_missing_file_is_not_created(topic, tmp_path):
     ],
 )
 def test_no_error_contains_the_password(topic, line):
+    """That also holds if the URL is malformed, or is passed in the wrong place."""
     pytest.importorskip("psycopg")
     code, text = topic.run(*line.replace("SERVER", refusing_server()).split())
     assert code == 2

@@ -52,6 +52,7 @@ def test_other_windows_need_a_shared_end(topic, window, expected):
     ],
 )
 def test_some_changes_have_no_safe_cut(topic, query, reason):
+    """The command refuses with the reason, whether or not a cut was requested."""
     topic.change_query(new=query)
     for cut in None, 300:
         assert reason in topic.compare(cut)["problem"]
@@ -92,6 +93,7 @@ def test_a_recreated_topic_counts_as_a_gap(topic):
 
 
 def test_the_new_collector_must_have_caught_up(topic):
+    """Otherwise the view would lose the latest rows that readers have already seen."""
     topic.change_query()
     topic.send([700])
     topic.follow("old")
@@ -99,6 +101,7 @@ def test_the_new_collector_must_have_caught_up(topic):
 
 
 def test_both_tables_need_progress_in_each_partition(topic):
+    """A partition that one collector has not read would be missing from the view."""
     topic.create(partitions=2)
     topic.send([600], partition=1)
     topic.change_query()
@@ -127,6 +130,7 @@ def test_windows_that_only_the_old_run_has_skipped_come_from_the_new_table(topic
 
 
 def test_the_old_collector_runs_until_its_lateness_has_passed(topic):
+    """Without ``--at``, the answer applies to the cut that the view already has."""
     topic.change_query(counts(lateness=120))
     assert topic.compare(420)["may_old_stop"]
     assert not topic.compare(480)["may_old_stop"]
@@ -153,6 +157,7 @@ def test_progress_of_an_earlier_version_is_compared_but_not_cut(topic, table):
 
 
 def test_tables_of_different_sources_are_refused(topic):
+    """Their progress does not show whether they have read the same events."""
     topic.change_query()
     topic.database.sql(
         "UPDATE flocktime_progress SET details = replace(details, 'kafka:topic', 'redis:events') WHERE table_name = 'old'"

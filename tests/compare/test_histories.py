@@ -183,6 +183,7 @@ def note_features(trial, outcomes):
 
 @pytest.mark.slow
 def test_each_accepted_view_equals_a_count_of_the_events(database, rng, campaign, capsys):
+    """The count uses none of flocktime's windows. The test prints how many right cuts were refused."""
     counts = {"sqlite": (70, 400), "postgresql": (4, 40)}[database.kind]
     tally = Counter()
     causes = Counter()

@@ -22,6 +22,7 @@ def test_a_second_change_keeps_the_first_table(topic, unit, selected):
 
 
 def test_a_cut_can_be_moved(topic):
+    """The second statement replaces the cut, and adds no branch."""
     topic.change_query()
     topic.switch(480)
     topic.switch(240)
@@ -29,6 +30,7 @@ def test_a_cut_can_be_moved(topic):
 
 
 def test_a_view_does_not_lose_a_table_that_was_left_out(topic):
+    """A switch from the first to the third table would drop the second table's rows."""
     topic.change_query()
     topic.switch(300)
     topic.follow("third")
@@ -46,6 +48,7 @@ def test_a_view_does_not_lose_a_table_that_was_left_out(topic):
     ],
 )
 def test_other_views_are_named_but_not_rewritten(topic, query):
+    """A rewrite could change what such a view means."""
     topic.change_query()
     topic.database.sql(f"CREATE VIEW report AS {query}")
     found = topic.compare(300)
@@ -73,6 +76,7 @@ def test_columns_are_matched_by_name(topic):
 
 
 def test_a_table_can_be_named_like_a_keyword(topic):
+    """Names are quoted in the printed SQL, and are found again in the view."""
     topic.send(range(0, 610, 10))
     topic.follow("order")
     topic.follow("group", counts(without="bot"))
@@ -84,6 +88,7 @@ def test_a_table_can_be_named_like_a_keyword(topic):
 @pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 @pytest.mark.parametrize("written", ["main.old", "[old]", "`old`", "/* the first query */ old"])
 def test_sqlite_finds_each_spelling_of_a_table(topic, written):
+    """SQLite stores a view's definition as it was typed."""
     topic.change_query()
     topic.database.sql(f"CREATE VIEW report AS SELECT * FROM {written}")
     topic.switch(300)

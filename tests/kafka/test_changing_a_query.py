@@ -89,25 +89,31 @@ class TestInPlace:
         return change
 
     def test_delays_keep_the_window(self, change):
+        """The guide says that delays can change in place."""
         assert change(counts(), counts(max_delay=30, lateness=300)) == [("acme", {"n": 2})]
 
     def test_the_delays_of_sessions_are_refused(self, change):
+        """The guide names this exception to the changes in place."""
         with pytest.raises(ValueError, match=r"new group\.id"):
             change(counts(window=fs.Session(5)), counts(window=fs.Session(5), lateness=300))
 
     @pytest.mark.parametrize("window", [fs.Tumbling(60), fs.Session(5)], ids=["tumbling", "session"])
     def test_an_added_aggregate_includes_the_earlier_events(self, change, window):
+        """The guide says that Kafka computes the open windows again."""
         rows = change(counts(window=window), counts(window=window, routes=fs.collect("route")))
         assert rows == [("acme", {"n": 2, "routes": ["/pay", "/pay"]})]
 
     def test_a_renamed_field_keeps_its_row(self, change):
+        """The guide's ``decode`` translates the new field, so the key stays the same."""
         on_kafka = ("(fields)", "(value)"), ('fields["json"]', "value"), ('event["flocktime"] =', "#")
         decode = recipe(PAGE, "def decode", *on_kafka)["decode"]
         assert change(counts(), counts(), {"account": "acme"}, decode=decode) == [("acme", {"n": 2})]
 
     def test_another_key_is_not_detected(self, change):
+        """The guide warns that this change needs a new table."""
         assert change(counts(), counts(by="route")) == [("/pay", {"n": 2}), ("acme", {"n": 1})]
 
     def test_another_window_overlaps_the_old_rows(self, change):
+        """The guide warns that this change needs a new table."""
         rows = change(counts(), counts(window=fs.Tumbling(30)))
         assert sorted(value["n"] for _, value in rows) == [1, 2]

@@ -75,20 +75,24 @@ class TestInPlace:
         "change", [{"max_delay": 30}, {"lateness": 300}, {"where": lambda event: "route" in event}]
     )
     def test_delays_and_filters_keep_the_window(self, client, database, change):
+        """The guide says that delays can change in place, and that a changed filter is not detected."""
         collect_one(client, database, counts(**change), CALL)
         assert database.rows() == [("acme", {"n": 2})]
 
     def test_an_added_aggregate_is_none_in_an_open_window(self, client, database):
+        """The guide says so, because the checkpoint lacks the earlier events."""
         collect_one(client, database, counts(routes=fs.collect("route")), CALL)
         assert database.rows() == [("acme", {"n": 2, "routes": None})]
 
     def test_a_renamed_field_keeps_its_row(self, client, database):
+        """The guide's ``decode`` translates the new field, so the key stays the same."""
         decode = recipe(PAGE, "def decode")["decode"]
         collect_one(client, database, counts(), {"account": "acme"}, decode=decode)
         assert database.rows() == [("acme", {"n": 2})]
 
     @pytest.mark.parametrize("change", [{"size": 60}, {"by": "route"}])
     def test_another_window_or_key_is_refused(self, client, database, change):
+        """The guide says that these changes raise ``InvalidState``."""
         with pytest.raises(fs.InvalidState):
             collect_one(client, database, counts(**change), CALL)
 
@@ -106,6 +110,7 @@ def test_a_collector_logs_each_changed_aggregate_once_per_start(client, database
 
 
 def test_a_look_at_the_results_changes_nothing(client, capsys):
+    """The guide's batch leaves the collector's state in Redis as it was."""
     for ms in PAST, PAST + 1:
         client.xadd("events", {"flocktime": str(Timestamp(1000 * ms)), "json": json.dumps(CALL)})
     before = client.dump("events")

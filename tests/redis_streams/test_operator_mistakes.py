@@ -1,7 +1,5 @@
 """Two mistakes of operators: ``follow`` on a table that has rows but no progress, and a loop under the name of ``follow``."""
 
-# ruff: noqa: F811  # The fixtures are imported.
-
 import asyncio
 import threading
 from concurrent.futures import ThreadPoolExecutor
@@ -13,7 +11,7 @@ import redis.asyncio
 import flocktime.stream as fs
 from flocktime.stream.redis import RecordsDeleted, results, results_async
 from tests.redis_streams.collecting import CHECKPOINT, fill
-from tests.redis_streams.test_follow import FUTURE, MINUTES, follow, only_sqlite, source  # noqa: F401  # fixtures
+from tests.redis_streams.following import FUTURE, MINUTES, follow_fixture, only_sqlite, source_fixture  # noqa: F401
 from tests.waiting import until
 
 pytestmark = pytest.mark.processes
@@ -104,6 +102,7 @@ def test_an_empty_stream_changes_no_row_until_it_gets_an_entry(client, database,
 @only_sqlite
 @pytest.mark.parametrize("start", ["first", "after write", "restored", "recomputed", "without checkpoints", "emptied"])
 def test_other_starts_are_not_taken_for_the_mistake(client, database, source, follow, caplog, start):
+    """An ordinary start demotes no row, and logs no warning about missing progress."""
     add(client, 0, 1)
     if start == "after write":
         panes = source()
@@ -143,6 +142,7 @@ def test_a_loop_is_warned_before_it_takes_a_result_from_the_table(client, databa
 
 @only_sqlite
 def test_a_loop_that_stands_by_is_warned_at_once_and_only_once(client, database, collect, caplog):
+    """The warning comes before the loop takes any result from the table."""
     add(client, 0, 1)
     stop = threading.Event()
     panes = results(MINUTES, client, "events", name="test", retention=None, stop=stop)
@@ -163,6 +163,8 @@ def test_a_loop_that_stands_by_is_warned_at_once_and_only_once(client, database,
 @pytest.mark.parametrize("has_table", [False, True])
 @pytest.mark.parametrize("is_async", [False, True])
 def test_only_a_loop_without_a_table_is_warned(server, database, source, follow, caplog, has_table, is_async):
+    """A loop that writes to a table with its source as ``run`` is an ordinary program."""
+
     def note(panes):
         if has_table:
             fs.Table(database.url, "results", run=panes).close()

@@ -25,6 +25,7 @@ def test_a_loop_is_warned_before_it_takes_a_result_from_the_table(cluster, colle
 
 @both_sinks
 def test_a_collector_with_a_table_is_not_warned(cluster, collector, caplog, sink):
+    """Only a loop without a table takes results away."""
     send(cluster, range(70))
     collector.run()
     send(cluster, range(70, 130))
@@ -33,6 +34,7 @@ def test_a_collector_with_a_table_is_not_warned(cluster, collector, caplog, sink
 
 
 def test_a_table_that_cannot_be_recomputed_points_to_the_guide(cluster, collector):
+    """The error names the way that keeps the history."""
     send(cluster, range(190))
     collector.run()
     cluster.oldest = [60]
