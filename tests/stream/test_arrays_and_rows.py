@@ -1,0 +1,135 @@
+"""Aggregates of arrays, rows and pandas durations are right in every kind of window, and after a restore."""
+
+# pytest: slow
+
+import math
+from collections import Counter, deque, namedtuple
+from datetime import timedelta
+from decimal import Decimal
+from itertools import permutations
+
+import numpy as np
+import pandas as pd
+import pytest
+
+import flocktime.stream as fs
+from tests.stream.whole_window import WINDOWS, aggregated, query_of
+
+Bid = namedtuple("Bid", "price bidder")
+EVERY_WINDOW = pytest.mark.parametrize("window", WINDOWS)
+TEXT_OR_NOT = pytest.mark.parametrize("text", [False, True])
+
+
+def extremes(text):
+    return {"min": fs.min("value", text=text), "max": fs.max("value", text=text)}
+
+
+def duration(seconds, unit):
+    return pd.Timedelta(seconds=seconds).as_unit(unit)
+
+
+@EVERY_WINDOW
+@pytest.mark.parametrize("make", [np.array, pd.Series])
+@pytest.mark.parametrize("dtype", ["int8", "uint8", "int16", "int64"])
+def test_the_mean_of_integer_arrays_does_not_wrap(dtype, make, window):
+    """The mean of equal arrays is that array, even at the limit of the type."""
+    largest = np.iinfo(dtype).max
+    found = aggregated([make([largest, 1], dtype=dtype)] * 4, window, mean=fs.mean("value"))
+    assert found["mean"].tolist() == [float(largest), 1]
+
+
+def test_a_restored_total_of_integers_does_not_wrap():
+    """Version 0.13.0 saved the total of ``mean`` in the type of the arrays."""
+    reading = np.array([30_000], "int16")
+    fold = fs.mean("value")
+    state = fold.adding(lambda record: record)(fold.from_data((1, reading)), reading, 0)
+    assert fold.result(state).tolist() == [30_000]
+
+
+@EVERY_WINDOW
+@TEXT_OR_NOT
+@pytest.mark.parametrize("make", [tuple, list, Bid._make], ids=["tuple", "list", "namedtuple"])
+@pytest.mark.parametrize("missing", [None, math.nan, np.float32("nan"), Decimal("NaN"), pd.NA, pd.NaT], ids=repr)
+def test_a_row_without_a_first_value_loses(missing, make, text, window):
+    """The order of the records does not matter, and no record is rejected."""
+    for order in permutations(map(make, [(missing, 1), (5, 2), (9, 3)])):
+        assert aggregated(order, window, **extremes(text)) == {"min": make((5, 2)), "max": make((9, 3))}
+
+
+@EVERY_WINDOW
+@TEXT_OR_NOT
+def test_nan_loses_in_a_later_position(text, window):
+    """Among rows with the same first value, the order of the records does not matter either."""
+    for order in permutations([(5, math.nan), (5, 2), (5, 3)]):
+        assert aggregated(order, window, **extremes(text)) == {"min": (5, 2), "max": (5, 3)}
+
+
+@EVERY_WINDOW
+@TEXT_OR_NOT
+def test_rows_without_a_first_value_are_ordered_by_the_rest(text, window):
+    """The result is still a row, so a program can unpack it."""
+    for order in permutations([(None, 5), (math.nan, 7), (float("nan"), 6)]):
+        assert aggregated(order, window, **extremes(text)) == {"min": (None, 5), "max": (math.nan, 7)}
+
+
+@EVERY_WINDOW
+@TEXT_OR_NOT
+def test_rows_without_a_first_value_need_no_comparable_rest(text, window):
+    """``(price, record)`` finds the record with the highest price, although records cannot be compared."""
+    rows = [(float("nan"), {"id": 1}), (float("nan"), {"id": 2}), (5, {"id": 3})]
+    for order in permutations(rows):
+        assert aggregated(order, window, **extremes(text)) == {"min": rows[2], "max": rows[2]}
+
+
+@EVERY_WINDOW
+@pytest.mark.parametrize("shortest", [duration(1, "s"), timedelta(seconds=1)], ids=repr)
+def test_a_quantile_of_whole_seconds_is_not_too_low(shortest, window):
+    """The median of 1 s and 3 s is 2 s, and no quantile is below the shortest duration."""
+    folds = {"median": fs.quantile("value", 0.5), "low": fs.quantile("value", 0.1)}
+    found = aggregated([shortest, duration(3, "s")], window, **folds)
+    assert found["median"] == timedelta(seconds=2)
+    assert found["low"] >= shortest
+
+
+@EVERY_WINDOW
+def test_nanoseconds_do_not_overflow(window):
+    """Neither a total nor the distance between two durations is limited to 292 years."""
+    long = timedelta(days=200 * 365)
+    value = pd.Timedelta(long).as_unit("ns")
+    assert aggregated([value] * 4, window, sum=fs.sum("value"), mean=fs.mean("value")) == {
+        "sum": 4 * long,
+        "mean": long,
+    }
+    assert aggregated([-value, value], window, high=fs.quantile("value", 0.75)) == {"high": long / 2}
+
+
+MUTABLE = pytest.mark.parametrize(
+    "make",
+    [np.array, pd.Series, list, deque, bytearray, lambda items: Counter(dict(enumerate(items)))],
+    ids=["array", "Series", "list", "deque", "bytearray", "Counter"],
+)
+
+
+@EVERY_WINDOW
+@MUTABLE
+def test_a_sum_shares_nothing_with_a_record(make, window):
+    """A reader may fill the same object for each record."""
+
+    def refilled():
+        block = make([0])
+        for level in (1, 2, 3):
+            block[0] = level
+            yield block
+
+    found = aggregated(refilled(), window, count=3, sum=fs.sum("value"))
+    assert repr(found["sum"]) == repr(make([1]) + make([2]) + make([3]))
+
+
+@MUTABLE
+@pytest.mark.parametrize("others", [{}, {"n": fs.count()}], ids=["alone", "with count"])
+def test_a_sum_shares_nothing_with_a_pane(make, others):
+    """A program may modify a result, although the next sliding window needs the same total."""
+    query = query_of(fs.Sliding(3, every=1), sum=fs.sum("value"), **others)
+    panes = list(query.run([{"at": 0, "value": make([1])}]))
+    panes[0].value["sum"][0] = 9
+    assert [pane.value["sum"][0] for pane in panes] == [9, 1, 1]
