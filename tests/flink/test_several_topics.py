@@ -15,6 +15,7 @@ from tests.flink.topics import running
 from tests.kafka.broker import Event, until
 
 REFERENCE = "reference/sql-and-flink.md"
+LIMITS = "limits/sql-and-flink.md"
 BEGINNING = (int(time.time()) // 3600 - 12) * 3_600_000
 STREAM = fs.Stream(time="at", unit="ms", max_delay=30)
 COUNTS = STREAM.window(fs.Tumbling(600), by="shop").agg(n=fs.count())
@@ -60,11 +61,11 @@ def test_no_topic_makes_another_late(tables, is_pattern, topic_column):
 
 
 def test_the_clause_for_your_own_submission(tables):
-    """The statements of ``flink_sql()`` are exact with the reference's column and clause."""
+    """The statements of ``flink_sql()`` are exact with the manual's column and clause."""
     expected = send_backlog(tables)
     flink = tables.declare(f"{COLUMNS}, topic STRING METADATA VIRTUAL", both(tables))
     for statement in COUNTS.flink_sql():
-        flink.execute_sql(statement.replace("PARTITION BY kafka_partition", source(REFERENCE, "HASH_CODE"))).wait()
+        flink.execute_sql(statement.replace("PARTITION BY kafka_partition", source(LIMITS, "HASH_CODE"))).wait()
     assert (tables.counts(), tables.asides()) == (expected, [])
 
 
@@ -115,7 +116,8 @@ def test_the_advice_for_a_filter_works(tables):
     columns = f"{COLUMNS}, ms DOUBLE, {source(REFERENCE, 'wanted AS')}"
     flink = tables.declare(columns, {"topic": tables.web}, name="events")
     flink.execute_sql("CREATE VIEW records AS SELECT * FROM events WHERE ms IS NOT NULL")
-    filtered = STREAM.filter(lambda event: "ms" in event).window(fs.Tumbling(600), by="shop").agg(n=fs.count())
+    requests = STREAM.filter(lambda event: event.get("ms") not in (None, ""))
+    filtered = requests.window(fs.Tumbling(600), by="shop").agg(n=fs.count())
     with pytest.raises(ValueError, match="omit filter.*Filters on Flink"):
         run_on_flink(filtered, flink, records="events")
     with_arrival = fs.Stream(time="at", arrival="ms", unit="ms", max_delay=30).window(fs.Tumbling(600))
