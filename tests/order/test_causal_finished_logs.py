@@ -11,7 +11,7 @@ from tests.docs.pages import recipe
 
 @pytest.fixture
 def without_logs():
-    return recipe("reference/order.md", "def without_logs")["without_logs"]
+    return recipe("limits/order.md", "def without_logs")["without_logs"]
 
 
 def buffer_that_has_applied(logs):

@@ -79,7 +79,7 @@ def test_drop_oldest_never_rejects(calls):
 def idle_collector():
     """Keep Hypothesis's entry in ``gc.callbacks`` and the finalisers of earlier tests from running.
 
-    On Python 3.11, they can make a batch start again. ``docs/reference/order.md`` states that limit.
+    On Python 3.11, they can make a batch start again. ``docs/limits/order.md`` states that limit.
     """
     gc.disable()
     yield

@@ -1,7 +1,10 @@
 """Keeps the events of ``in_order_async.aclose`` for a later call, if the caller discards them in a cancelled scope.
 
 A cancelled ``await`` usually has no effect, so programs call ``aclose`` in a ``finally`` block, and fetch the events with a
-second call. Other programs use the results of both calls. Both kinds must get each event once.
+second call. Other programs use the results of both calls. Both kinds should get each event once.
+
+Compiled code, such as msgspec, can read a list without calling its methods. If only such code has read the first result, the
+second call returns the events again. Such a program must pass ``list(events)`` to that code.
 """
 
 from __future__ import annotations

@@ -1,4 +1,4 @@
-"""The situations in which a promise does not hold. ``docs/reference/order.md`` or ``help(in_order)`` states each of them."""
+"""The situations in which a promise does not hold. ``docs/limits/order.md`` or ``help(in_order)`` states each of them."""
 
 from itertools import accumulate
 
