@@ -30,7 +30,7 @@ from flocktime.stream.redis import Writer, results
 
 STREAM = fs.Stream(time="flocktime", max_delay=2)
 ORDERS = STREAM.filter(lambda event: "order" in event)
-REQUESTS = STREAM.filter(lambda event: "ms" in event)
+REQUESTS = STREAM.filter(lambda event: event.get("ms") not in (None, ""))
 SESSIONS = ORDERS.window(fs.Session(5), by="order", lateness=300, late=fs.Every(1))
 MINUTES = REQUESTS.window(fs.Tumbling(60), by="route", lateness=300, late=fs.Every(1))
 QUERIES = {

@@ -300,7 +300,7 @@ def test_the_recovery_after_redis_was_a_year_ahead(server, collect, stream):
         stuck.until(lambda stuck=stuck: stuck.asides).stop()
         assert [aside.reason for aside in stuck.asides] == ["late"]
     if stream == "events":
-        command = source("reference/redis.md", "DEL events", ('redis-cli -u "$REDIS_URL"', ""))
+        command = source("limits/redis.md", "DEL events", ('redis-cli -u "$REDIS_URL"', ""))
         assert client.execute_command(*shlex.split(command)) == 2
     (running if stream == "events" else switched).push({})
     assert collect(query, stream=stream, name="paths").reach(1).asides == []
