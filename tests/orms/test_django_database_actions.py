@@ -303,7 +303,7 @@ def test_a_tombstone_blocks_a_cascade_within_the_database(accounts, tokens, crea
 @each_engine
 @pytest.mark.parametrize("base", [Hiding, models.Model])
 def test_a_query_finds_the_children_that_were_left_behind(accounts, create_tables, base):
-    """The changelog's query selects exactly the children of tombstones, and can delete them."""
+    """The query in the upgrade steps selects exactly the children of tombstones, and can delete them."""
     meta = type("Meta", (), {"ordering": ["account__deleted"]})
     tokens = define("Token", base, account=models.ForeignKey(accounts, models.DB_CASCADE), Meta=meta)
     create_tables(accounts, tokens)
