@@ -1,6 +1,6 @@
 """Summarise OTLP JSON Lines of any size for the report.
 
-The compiled core counts the edges, which are pairs of cause and effect, without keeping all events in memory.
+The compiled backend counts the edges, which are pairs of cause and effect, without keeping all events in memory.
 """
 
 from __future__ import annotations
@@ -27,7 +27,7 @@ from flocktime.replay.recording import EdgeKind
 from flocktime.replay.spans import Note, Span, record_with_counts
 
 _UNITS_US: Final = (0, 1, 1_000, 1_000_000)
-#: The edge kinds, indexed by the numbers that the compiled core uses for them.
+#: The edge kinds, indexed by the numbers that the compiled backend uses for them.
 KINDS: Final = (EdgeKind.DURATION, EdgeKind.PARENT, EdgeKind.REQUEST, EdgeKind.RESPONSE, EdgeKind.MESSAGE)
 
 
@@ -69,7 +69,7 @@ class _Found(NamedTuple):
         common: pairs of indexes that connect related files. Files are related if they contain spans of the same trace, or if a
             consumer in one file links to a trace in the other. Each part of a split trace (see ``divided``) counts as a
             separate trace.
-        events: the number of events, except in the unusual traces that the compiled core passes to Python.
+        events: the number of events, except in the unusual traces that the compiled backend passes to Python.
         orphans: the number of spans whose parent was not found, except in the unusual traces.
         moved: the number of spans whose times were changed by an earlier clock correction, except in the unusual traces.
         divided: the number of detected splits. A trace is split into parts if its spans are too far apart in the input.
@@ -187,7 +187,7 @@ class _Edges(Lines):
         self.on_trace = self._record
         self._events = 0
         self._notes = Counter[str]()
-        self._odd = Evidence()  # The evidence from the unusual traces, which the compiled core passes to Python.
+        self._odd = Evidence()  # The evidence from the unusual traces, which the compiled backend passes to Python.
         # The processes in the unusual traces. They are tracked separately, because ``_odd`` lacks a process if none of its spans
         # has a start time.
         self._seen = set[int]()

@@ -79,7 +79,7 @@ class Correction:
         evidence: The latencies measured between processes, from which the offsets were estimated.
         names: The process name for each ``(service, address)`` pair. The address of a browser or phone is its session id.
         notes: Messages about parts of the input that were ignored.
-        is_lines: Whether the compiled core read all files as OTLP JSON Lines, and so rewrites them as a stream.
+        is_lines: Whether the compiled backend read all files as OTLP JSON Lines, and so rewrites them as a stream.
     """
 
     offsets: Offsets
@@ -192,7 +192,7 @@ def _dumped(value: Any, source: str) -> str:
 
 
 class _Writer(Lines):
-    """The callbacks that the compiled core uses while it writes a corrected copy of an OTLP JSON Lines file."""
+    """The callbacks that the compiled backend uses while it writes a corrected copy of an OTLP JSON Lines file."""
 
     def __init__(self, correction: Correction, path: FilePath, output: Output, on_read: OnRead | None) -> None:
         super().__init__([path], on_read, correction._origins)
@@ -215,7 +215,7 @@ class _Writer(Lines):
         }
 
     def moved(self, _: int, line: bytes) -> bytes:
-        """Correct the times in a line that the compiled core cannot handle itself."""
+        """Correct the times in a line that the compiled backend cannot handle itself."""
         return self._correction.corrected(line)
 
 

@@ -16,14 +16,14 @@ CALLS = {
 def readme(run: Run) -> Rows:
     calls = run["calls"]
     title = f"CPU time of flocktime {run.shared('flocktime')} ({run.python}, {run.processor})"
-    yield title, "Rust core", "[Pure-Python fallback](docs/installation.md#the-pure-python-wheel)"
+    yield title, "Compiled backend", "[Pure-Python backend](docs/installation.md#the-pure-python-wheel)"
     for call, label in CALLS.items():
         yield label, Figure(calls[f"{call} / flocktime / ns"], "ns"), Figure(calls[f"{call} / pure Python / ns"], "ns")
 
 
 def backends(run: Run) -> Rows:
     calls = run["calls"]
-    yield "Call", "Rust core", "Pure Python", "Speed-up", "Rust core without the GIL"
+    yield "Call", "Compiled backend", "Pure Python", "Speed-up", "Compiled backend without the GIL"
     for call, label in CALLS.items():
         yield (
             label,
@@ -220,7 +220,7 @@ def pipeline(run: Run) -> Rows:
         "whole, threads": "The whole pipeline with threads",
         "whole, asyncio": "The whole pipeline with asyncio",
     }
-    yield "CPU time per event", "Rust core", "Pure Python", "Standard library"
+    yield "CPU time per event", "Compiled backend", "Pure Python", "Standard library"
     for stage, label in stages.items():
         subjects = ("compiled", "pure", "standard library")
         yield label, *(Figure(costs[f"3 producers, {stage}: {subject}"], "µs") for subject in subjects)

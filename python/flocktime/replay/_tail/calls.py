@@ -18,7 +18,7 @@ from flocktime.replay.spans import Span, SpanKey, distinct_reports
 UNNAMED: Final = "(unnamed)"
 _NO_NAMESPACE: Final = "(none)"
 #: A call *outlives* its request if it ends more than this after the request's ``SERVER`` span. The margin allows for tracers that
-#: round to milliseconds. The compiled core has the same constant.
+#: round to milliseconds. The compiled backend has the same constant.
 OUTLIVES_US: Final = 2_000
 
 
@@ -190,7 +190,7 @@ def calls_in_lines(
 
 
 class _CallLines(Lines):
-    """Collects the calls that the compiled core finds."""
+    """Collects the calls that the compiled backend finds."""
 
     attributes_of_clients = TRAITS_OF_CLIENTS
 
@@ -219,7 +219,7 @@ class _CallLines(Lines):
         self.odd += calls_by_request(distinct_reports(spans))
 
     def calls(self, found: Iterable[tuple[int, int, int, int, int, list[int], int | None]]) -> None:
-        """Add the calls that the compiled core has found.
+        """Add the calls that the compiled backend has found.
 
         Each tuple contains the start, the end, and the numbers that identify the caller, the called service, the calling request
         and the caused requests. Its last element is ``Call.answered_us``.

@@ -1,7 +1,7 @@
 """Read traces of any size in OTLP JSON Lines, the format of the OpenTelemetry collector's file exporter.
 
-The compiled core parses only the common cases. For every unusual ("odd") line or trace, it calls a method of ``Lines``, so that
-the rules for those cases exist only in Python.
+The compiled backend parses only the common cases. For every unusual ("odd") line or trace, it calls a method of ``Lines``, so
+that the rules for those cases exist only in Python.
 """
 
 from __future__ import annotations
@@ -60,10 +60,10 @@ _LINK: Final = 6
 
 
 class Row(NamedTuple):
-    """A span in the form that is exchanged with the compiled core. See ``Span`` in the core.
+    """A span in the form that is exchanged with the compiled backend. See ``Span`` in the Rust code.
 
-    Two fields change their meaning in rows that the core returns. ``name`` then contains a hash of the span's name and events,
-    and ``events`` contains only a count.
+    Two fields change their meaning in rows that the compiled backend returns. ``name`` then contains a hash of the span's name
+    and events, and ``events`` contains only a count.
     """
 
     trace: tuple[int, int]
@@ -96,11 +96,11 @@ def is_small(files: Sequence[FilePath]) -> bool:
 
 
 class Lines:
-    """The callbacks and settings that the compiled core uses while it reads files.
+    """The callbacks and settings that the compiled backend uses while it reads files.
 
     Attributes:
-        attributes: the names of the span attributes that the core passes to ``traits``.
-        attributes_of_clients: further attributes that the core passes only for client spans.
+        attributes: the names of the span attributes that the compiled backend passes to ``traits``.
+        attributes_of_clients: further attributes that the compiled backend passes only for client spans.
         name_prefixes: the prefixes of span names that affect the result of ``traits``.
         names: the number assigned to each process or service.
         on_trace: receives the spans of each unusual trace. Their ``service`` and ``called`` contain numbers instead of names.
@@ -129,7 +129,7 @@ class Lines:
         self._files: list[tuple[Text, Documents]] = []
         self._possible_devices = set[Origin]()  # the processes that may be browsers or phones
         # The processes that may have to be split into one process per browser or phone session. Python parses their lines,
-        # because the compiled core assumes one process per OTLP resource.
+        # because the compiled backend assumes one process per OTLP resource.
         self._with_sessions = set[Origin]()
 
     def name(self, span: Span) -> Hashable:
@@ -137,7 +137,7 @@ class Lines:
         return span.origin
 
     def kind(self, span: Span) -> int:
-        """Return the integer code that the compiled core uses for the span's kind."""
+        """Return the integer code that the compiled backend uses for the span's kind."""
         return _RECEIVER if span.waits else NUMBERED_KINDS.index(span.kind)
 
     def read(self) -> bytes:
@@ -172,7 +172,7 @@ class Lines:
         return None
 
     def traits(self, traits: str) -> tuple[int, int, bool] | None:
-        """Interpret the fields that the compiled core has extracted from a span.
+        """Interpret the fields that the compiled backend has extracted from a span.
 
         Args:
             traits: the span's kind, status code, name prefix and selected attributes, separated by NUL characters.
@@ -191,7 +191,7 @@ class Lines:
         return self.kind(span), self._called(span), span.answered
 
     def spans(self, number: int, line: bytes) -> list[Row]:
-        """Parse a line that the compiled core cannot handle, and return its spans.
+        """Parse a line that the compiled backend cannot handle, and return its spans.
 
         Raises:
             Unsuited: the fallback reader should take over, because the input is small or seems to have another format.
@@ -214,7 +214,7 @@ class Lines:
         return [row for span in spans for row in self._rows(span)]
 
     def trace(self, rows: Sequence[dict[str, Any]]) -> None:
-        """Call ``on_trace`` with the spans of a trace that the compiled core cannot analyse."""
+        """Call ``on_trace`` with the spans of a trace that the compiled backend cannot analyse."""
         self.on_trace([_span(Row(**row)) for row in rows])
 
     def notes(self) -> list[str]:
@@ -263,7 +263,7 @@ class Lines:
 
 
 def _encodable(text: str) -> str:
-    """Escape lone surrogates, because the compiled core accepts only text that UTF-8 can encode.
+    """Escape lone surrogates, because the compiled backend accepts only text that UTF-8 can encode.
 
     JavaScript writes a lone surrogate when a program cuts a string in the middle of an emoji.
     """
@@ -279,7 +279,7 @@ def _is_download(line: bytes) -> bool:
 
 
 def _span(row: Row) -> Span:
-    """Convert a row from the compiled core to a span.
+    """Convert a row from the compiled backend to a span.
 
     The row contains only a hash of the original name and events. This hash becomes the span's name, so that duplicate spans are
     still detected.
