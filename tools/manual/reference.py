@@ -1,6 +1,7 @@
 """The pages that are generated from the code. A test fails if a committed page is out of date."""
 
 import argparse
+import re
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
@@ -114,9 +115,10 @@ def _usage(action: argparse.Action) -> str:
 
 
 def _escaped(text: str) -> str:
-    """A help text as Markdown, with each paragraph on one line."""
+    """A help text as Markdown, with each paragraph on one line, and the paths of pages as links."""
     paragraphs = (" ".join(each.split()) for each in text.split("\n\n"))
-    return "\n\n".join(paragraphs).replace("*", r"\*").replace("<", r"\<")
+    escaped = "\n\n".join(paragraphs).replace("*", r"\*").replace("<", r"\<")
+    return re.sub(r"\bdocs/([\w/-]+\.md)", r"[\g<0>](../\1)", escaped)
 
 
 def metric_groups() -> dict[str, Sequence[metrics.Metric]]:
