@@ -1,6 +1,6 @@
 """The whole pipeline without a server: three services with wrong clocks, and a collector of their events.
 
-Each service is a process, and calls the next service. Queues stand for the network. Flocks need the compiled core.
+Each service is a process, and calls the next service. Queues stand for the network. Flocks need the compiled backend.
 """
 
 from __future__ import annotations
