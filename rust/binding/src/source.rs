@@ -133,6 +133,7 @@ impl Source {
 }
 
 /// This is a separate function, so that the inlined path for the CPU counter stays short.
+#[cold]
 #[inline(never)]
 fn os_counted_wall_us(source: &CountedSource<Source, OsCounter>) -> Result<i64, SourceFailed> {
     source.wall_us()
