@@ -64,10 +64,22 @@ def test_equal_padding_is_no_continuation(merge) -> None:
         ([ordinary("asctime", 0), "Traceback (most recent call last):", *PYTHON_FRAME * 9, "ValueError: no"], 0.4),
         ([ordinary("asctime", 0), *["  - item"] * 11_000], 0.001),
         ([" WARN failed", "  in step 7", "java.io.IOException: closed", JAVA_FRAME], 0.002),
+        (["     ERROR   Exception in ASGI application", *STACKS["Python"]], 0.002),
+        (["  express:router dispatch", "Error: failed", "    at f (/app/a.js:3:1) {", "  errno: 2", "}"], 0.002),
         (PYTHON_FRAME * 2, 0.002),
         (["  + Exception Group Traceback (most recent call last):", "  | ExceptionGroup: 1", "  +-+--- 1 ---"], 0.002),
     ],
-    ids=["YAML", "Java", "Python", "11 s without a pause", "a padded level", "print_stack", "an exception group"],
+    ids=[
+        "YAML",
+        "Java",
+        "Python",
+        "11 s without a pause",
+        "a padded level",
+        "Python below a wider padding",
+        "Node below a padded line",
+        "print_stack",
+        "an exception group",
+    ],
 )
 def test_a_slow_or_indented_record_stays_whole(texts, pause_s, merge) -> None:
     """A line of another service, written just after the record began, follows the whole record."""

@@ -38,6 +38,23 @@ def test_the_mean_of_integer_arrays_does_not_wrap(dtype, make, window):
     assert found["mean"].tolist() == [float(largest), 1]
 
 
+class Money(namedtuple("Money", "cents currency")):
+    def __add__(self, other):
+        return Money(self.cents + other.cents, self.currency)
+
+    def __radd__(self, _zero):
+        return self
+
+    def __truediv__(self, count):
+        return self.cents / count
+
+
+@EVERY_WINDOW
+def test_the_mean_divides_a_named_tuple_only_once(window):
+    """The division of a program's own class may return another type."""
+    assert aggregated([Money(1, "EUR"), Money(2, "EUR"), Money(6, "EUR")], window, mean=fs.mean("value")) == {"mean": 3}
+
+
 def test_a_restored_total_of_integers_does_not_wrap():
     """Version 0.13.0 saved the total of ``mean`` in the type of the arrays."""
     reading = np.array([30_000], "int16")

@@ -33,10 +33,7 @@ def winner(earlier: Any, later: Any, is_before: IsBefore) -> Any:
             return later
         if earlier == later:
             return earlier
-    except (
-        TypeError,
-        InvalidOperation,
-    ) as error:
+    except (TypeError, InvalidOperation) as error:
         raise_interrupt(error)
         if not _begins_with_missing(earlier) and not _begins_with_missing(later):
             raise
@@ -56,12 +53,9 @@ def _row_is_before(row: Sequence[Any], other: Sequence[Any], is_before: IsBefore
         if is_missing and other_is_missing:
             try:
                 return _row_is_before(row[end:], other[end:], is_before)
-            except (
-                TypeError,
-                ValueError,
-            ) as error:  # Rows such as ``(NaN, record)`` are a tie, so no record is rejected.
+            except (TypeError, ValueError) as error:
                 raise_interrupt(error)
-                return False
+                return False  # Rows such as ``(NaN, record)`` are a tie, so no record is rejected.
         if is_missing or other_is_missing:
             return other_is_missing
         if value is not other_value and value != other_value:
