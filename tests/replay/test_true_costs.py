@@ -1,4 +1,4 @@
-"""The cost that ``tail`` predicts is exact, too low or too high, as the table in the reference states."""
+"""The cost that ``tail`` predicts is exact, too low or too high, as the manual states."""
 
 # pytest: slow
 
@@ -44,7 +44,7 @@ def test_the_cost_is_what_users_would_save(pattern, rng, tmp_path):
 
 @pytest.mark.parametrize("pattern", TOO_LOW + TOO_HIGH)
 def test_the_error_has_the_documented_direction(pattern, rng, tmp_path):
-    """If spans do not show what a request waits for, the cost errs in the direction that the reference states."""
+    """If spans do not show what a request waits for, the cost errs in the direction that the manual states."""
     run = Run(pattern, rng.getrandbits(32))
     most = tail(run.scene(), tmp_path).costs_most
     assert most.service == "db"
