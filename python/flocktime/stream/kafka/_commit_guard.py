@@ -9,7 +9,7 @@ and one unusable match does not show whether the query is wrong. Three rules the
 3. The member's first good match ends both rules.
 
 Rule 1 alone would let a misspelt column make partial rows final. Rule 2 alone would lose rare matches after a rollback.
-docs/reference/kafka.md#the-commit-guard states the limits.
+docs/limits/kafka.md#the-commit-guard states the limits.
 """
 
 from __future__ import annotations
