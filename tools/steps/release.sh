@@ -5,6 +5,14 @@ figures() {
   "$PYTHON" -m tools.release.check_figures | tee "$results/figures.txt"
 }
 
+# The tests of commands and integrations on the pure-Python wheel.
+pure_commands() {
+  pure_installed
+  run_pytest pure-commands "$home/pure/bin/python" --numprocesses 4 --dist loadfile tests/integrations tests/cli \
+    --ignore tests/integrations/test_order_recipes.py
+  run_pytest pure-grpc "$home/pure/bin/python" tests/integrations/test_grpc.py
+}
+
 # Pauses a thread before every line that threads share, on both backends.
 all_thread_switches() {
   all_installed
