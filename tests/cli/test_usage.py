@@ -6,7 +6,21 @@ import pytest
 
 from flocktime.cli.main import main
 
-COMMANDS = ("demo", "merge", "replay", "deskew", "tail", "bench", "inspect", "node", "status", "move", "key", "sim")
+COMMANDS = (
+    "demo",
+    "merge",
+    "replay",
+    "deskew",
+    "tail",
+    "compare",
+    "bench",
+    "inspect",
+    "node",
+    "status",
+    "move",
+    "key",
+    "sim",
+)
 
 
 @pytest.mark.parametrize(

@@ -14,8 +14,11 @@ from tests.waiting import LIMIT_S
 
 
 @pytest.fixture(name="scrape")
-def scrape_fixture():
+def scrape_fixture(monkeypatch):
     """A function that reads the lag in another thread, as an HTTP server does."""
+    readers = set()  # Other tests leave half-built readers behind.
+    monkeypatch.setattr("flocktime.stream.kafka.readers", readers)
+    monkeypatch.setattr("flocktime.stream.kafka._reader.readers", readers)
     registry = CollectorRegistry()
     registry.register(FlocktimeCollector(Clock()))
     with ThreadPoolExecutor(1) as thread:
