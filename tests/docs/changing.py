@@ -117,7 +117,7 @@ def shape(text):
 
 def assert_shown(text, printed):
     """The page's block with this text is part of the output, apart from warnings. Three dots stand for omitted lines."""
-    printed = re.sub(r"^Warning: .*?\.$", "", printed, flags=re.MULTILINE | re.DOTALL)
+    printed = re.sub(r"^Warning: .*?(\n\n|\Z)", "", printed, flags=re.MULTILINE | re.DOTALL)
     for part in source(PAGE, text).split("...\n"):
         assert shape(part) in shape(printed)
 

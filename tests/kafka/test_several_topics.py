@@ -163,7 +163,7 @@ def test_a_failed_insert_commits_nothing(shop, rng):
 
 
 def test_a_new_group_repairs_a_wrong_field(shop, rng):
-    """One topic has its own fields, so its messages are skipped. The guide's translation with a new group adds them."""
+    """One topic has its own fields, so its messages are skipped. The manual's translation with a new group adds them."""
     history = recent_orders(rng, range(100))
     renamed = {"flocktime": "hlc", "order": "ref", "step": "status"}
     for place, message in enumerate(history.messages):
@@ -176,7 +176,8 @@ def test_a_new_group_repairs_a_wrong_field(shop, rng):
     assert shop.log.read_text().count("skipped") == 100
 
     parsing = "    event = json.loads(message.value())\n"
-    shop.collect(group="corrected", changes=[(parsing, parsing + indent(source(GUIDE, 'event["hlc"]'), "    "))])
+    translation = indent(source("limits/joins.md", 'event["hlc"]'), "    ")
+    shop.collect(group="corrected", changes=[(parsing, parsing + translation)])
     shop.wait_for(history)
 
 
