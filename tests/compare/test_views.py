@@ -56,6 +56,14 @@ def test_other_views_are_named_but_not_rewritten(topic, query):
     assert any("'report' reads old" in each for each in found["warnings"])
 
 
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_condition_that_is_no_time_is_not_dropped(topic):
+    """SQLite compares text, so a month works as a bound there. A rewrite without that bound would show further rows."""
+    topic.change_query()
+    topic.database.sql("CREATE VIEW report AS SELECT * FROM old WHERE window_end > '2026-03'")
+    assert "report" not in topic.compare(300)["sql"]
+
+
 @pytest.mark.processes
 @pytest.mark.parametrize("database", ["postgresql"], indirect=True)
 def test_a_view_keeps_its_options(topic):

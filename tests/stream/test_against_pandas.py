@@ -60,7 +60,7 @@ def or_none(value):
 
 
 def check_ordered(data, values, column, **options):
-    """Compare the aggregates that need no arithmetic with those of ``column``, which contains the same values."""
+    """Compare the aggregates that need no arithmetic with the results for ``column``, which contains the same values."""
     sometimes(column.isna().any() and column.notna().any(), "some values are missing")
     folds = {name: getattr(fs, name)("value", **options) for name in ("min", "max", "distinct")}
     present = column.dropna()
@@ -73,7 +73,7 @@ def check_ordered(data, values, column, **options):
 
 
 def check_arithmetic(data, values, column):
-    """Compare ``sum``, ``mean`` and ``quantile`` with those of ``column``, which contains the same values as floats."""
+    """Compare ``sum``, ``mean`` and ``quantile`` with the results for ``column``, which contains the same values as floats."""
     q = data.draw(FRACTIONS)
     found = in_any_order(data, values, sum=fs.sum("value"), mean=fs.mean("value"), q=fs.quantile("value", q))
     expected = {"sum": column.sum(min_count=1), "mean": column.mean(), "q": column.quantile(q)}

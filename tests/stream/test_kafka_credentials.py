@@ -111,3 +111,15 @@ def test_a_callback_that_cannot_be_called_is_refused(callback):
     """The mistake shows at the start, and not at the first outage."""
     with pytest.raises(TypeError, match="error_cb"):
         real_member({"error_cb": callback})
+
+
+@pytest.mark.parametrize(
+    ("nested", "lines"), [({"auto.offset.reset": "earliest"}, 1), ({"auto.offset.reset": "error"}, 0), ({}, 0)]
+)
+def test_a_nested_offset_reset_causes_one_warning(cluster, report_at_each_poll, caplog, nested, lines):
+    """The client lets that setting win, and would then skip deleted messages silently."""
+    report_at_each_poll(KafkaError(KafkaError._TRANSPORT))
+    cluster.config["default.topic.config"] = nested
+    for _ in range(2):
+        list(cluster.results(MINUTES, 1))
+    assert sum("Remove it from default.topic.config" in each for each in caplog.messages) == lines

@@ -6,7 +6,7 @@ import flocktime.stream as fs
 _WAYS = {
     "tumbling": (fs.Tumbling(60), range(12)),
     "sliding": (fs.Sliding(60, every=20), [0, 20, 40, 1, 21, 41, 2, 22, 42, 3, 23, 43]),
-    # The third record joins two sessions, and so does the seventh.
+    # The third and the seventh record each join two sessions.
     "sessions": (fs.Session(10), [0, 16, 8, 32, 33, 34, 24, 1, 2, 3, 4, 5]),
 }
 WINDOWS = list(_WAYS)

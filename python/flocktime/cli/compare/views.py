@@ -4,7 +4,6 @@ from __future__ import annotations
 
 import re
 from collections.abc import Iterator
-from contextlib import suppress
 from typing import Final, NamedTuple
 
 from flocktime._common.errors import short_repr
@@ -134,8 +133,13 @@ class Views:
         selections: set[str | None] = set()
         for text in re.split(r" UNION ALL ", query, flags=re.IGNORECASE):
             table, unqualified = _without_qualifiers(text)
-            branches.append(Branch(table, self._bound(">", unqualified), self._bound("<=", unqualified)))
-            plain = _PLAIN.fullmatch(unqualified)
+            try:
+                branch = Branch(table, self._bound(">", unqualified), self._bound("<=", unqualified))
+                plain = _PLAIN.fullmatch(unqualified)
+            except (ValueError, ArithmeticError):  # A bound is no time, so a rewrite would lose that condition.
+                branch = Branch(table)
+                plain = None
+            branches.append(branch)
             selections.add(plain[1].replace(" ", "") if plain else None)
         selection = selections.pop() if len(selections) == 1 else None
         if selection is None or not _is_chain(branches):
@@ -144,8 +148,7 @@ class Views:
 
     def _bound(self, operator: str, text: str) -> int | None:
         if found := re.search(rf"\bwindow_end ?{operator} ?{_TIME}", text, re.IGNORECASE):
-            with suppress(ValueError, ArithmeticError):  # The view then counts as complex.
-                return time_of(found[1].strip("'"), self._unit)
+            return time_of(found[1].strip("'"), self._unit)
         return None
 
 

@@ -40,7 +40,7 @@ class Outline(NamedTuple):
 
     def to_json(self) -> list[Any]:
         """Return a list instead of an object, because each commit stores it, and the names would triple its cost."""
-        [kind] = (name for name, window_class in _KINDS.items() if isinstance(self.window, window_class))
+        kind = type(self.window).__name__.lower()  # ``of`` has removed any subclass.
         arguments = [getattr(self.window, field.name) for field in fields(_KINDS[kind])]
         return [self.source, self.unit, self.max_delay, self.max_lead, self.lateness, kind, *arguments]
 

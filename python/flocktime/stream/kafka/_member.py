@@ -6,6 +6,7 @@ Each method here checks the result of its own call, so callers see only valid va
 
 from __future__ import annotations
 
+import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from itertools import groupby
@@ -72,6 +73,18 @@ def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
     return defaults | config | _OWN_SETTINGS
 
 
+def _warn_of_nested_offset_reset(config: dict[str, Any], topic: str) -> None:
+    """The client merges the deprecated ``default.topic.config`` over the other settings, also over ``_OWN_SETTINGS``."""
+    reset = config.get("default.topic.config", {}).get("auto.offset.reset", "error")
+    if reset != "error" and is_due(("nested offset reset", topic), math.inf):
+        logger("flocktime.stream").warning(
+            "%s: auto.offset.reset is %r, so this member can skip deleted messages without raising RecordsDeleted. "
+            "Remove it from default.topic.config",
+            topic,
+            reset,
+        )
+
+
 def _collecting_errors(settings: dict[str, Any], errors: list[KafkaError]) -> dict[str, Any]:
     """Return the settings with an ``error_cb`` that appends to ``errors``, and then calls the caller's ``error_cb``."""
     settings = dict(settings)
@@ -113,6 +126,7 @@ class Member:
         on_revoke: Callable[[list[int]], None],
     ) -> None:
         settings = consumer_settings(config)
+        _warn_of_nested_offset_reset(config, topic.name)
         self._errors: list[KafkaError] = []
         self._consumer = Consumer(_collecting_errors(settings, self._errors))
         self._topic = topic
