@@ -55,6 +55,35 @@ def test_the_mean_divides_a_named_tuple_only_once(window):
     assert aggregated([Money(1, "EUR"), Money(2, "EUR"), Money(6, "EUR")], window, mean=fs.mean("value")) == {"mean": 3}
 
 
+@EVERY_WINDOW
+@pytest.mark.parametrize("make", [np.array, pd.Series])
+def test_the_mean_of_decimal_arrays_stays_exact(make, window):
+    """An integer beside the decimals, as from ``tax or 0``, does not become a float."""
+    amounts = [[Decimal("0.1"), 0], [Decimal("0.2"), Decimal("0.3")], [Decimal("0.3"), Decimal("0.6")]]
+    found = aggregated([make(each) for each in amounts], window, mean=fs.mean("value"))
+    assert found["mean"].tolist() == [Decimal("0.2"), Decimal("0.3")]
+
+
+def test_a_restored_total_of_dates_opens():
+    """Its mean cannot be calculated, but the other aggregates of the saved run need it to load."""
+    days = np.array(["2026-01-01"], "datetime64[s]")
+    count, total = fs.mean("value").from_data((1, days))
+    assert (count, total.tolist()) == (1, days.tolist())
+
+
+class Tally(Counter):
+    def __init__(self, name, count):
+        super().__init__({name: count})
+
+
+@EVERY_WINDOW
+def test_a_sum_accepts_a_counter_that_cannot_be_copied(window):
+    """``copy`` would call the subclass with the arguments of ``Counter``."""
+    assert aggregated([Tally("a", 1), Tally("a", 2), Tally("b", 4)], window, sum=fs.sum("value")) == {
+        "sum": {"a": 3, "b": 4}
+    }
+
+
 def test_a_restored_total_of_integers_does_not_wrap():
     """Version 0.13.0 saved the total of ``mean`` in the type of the arrays."""
     reading = np.array([30_000], "int16")
