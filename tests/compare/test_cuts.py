@@ -7,6 +7,7 @@ import pytest
 
 import flocktime.stream as fs
 from tests.compare.topic import at, counts
+from tests.stream.kafka_cluster import START_MS, item
 
 SESSIONS = fs.Session(20)
 
@@ -25,6 +26,17 @@ def test_a_cut_lies_between_the_new_start_and_the_old_progress(topic, unit):
     assert f"The previous such time is {at(240)}" in topic.compare(250)["problem"]
     topic.switch(240)
     assert topic.rows_by_user("new_view") == {"ann": 9, "bot": 4}
+
+
+@pytest.mark.parametrize("wrong_ms", [2**63 - 1, 1000 * START_MS], ids=["greatest", "microseconds"])
+def test_a_first_message_from_the_future_postpones_a_cut_by_at_most_a_day(topic, wrong_ms):
+    """The collectors can also restart, because the end of their gap fits into the stored progress."""
+    topic.cluster.logs[0].append(item(0, 0, wrong_ms, b'{"user": "ann"}'))
+    for seconds in range(0, 610, 10), range(86_400, 87_610, 10):
+        topic.send(seconds)
+        for name in "old", "new":
+            topic.follow(name, max_timestamps=[(0, 0, START_MS)])
+    assert topic.compare()["earliest_cut"] == at(87_060)
 
 
 @pytest.mark.parametrize(

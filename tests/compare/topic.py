@@ -43,11 +43,11 @@ class Topic:
             for user in users:
                 self.cluster.send(second, partition, user=user)
 
-    def follow(self, name, query=None):
+    def follow(self, name, query=None, **options):
         self.cluster.config["group.id"] = name
         self.cluster.commits = self._commits.setdefault(name, {})
         with fs.Table(self.database.url, name) as table:
-            table.follow(self.cluster.results(query or counts(), 7, aside=id))
+            table.follow(self.cluster.results(query or counts(), 7, aside=id, **options))
 
     def change_query(self, old=None, new=None):
         """Run both queries on ten minutes of messages. Kafka deletes the first two minutes before the new query starts."""

@@ -72,7 +72,7 @@ def test_refused_credentials_are_logged_once_a_minute(cluster, report_at_each_po
 def test_the_callback_receives_each_error(cluster, report_at_each_poll, caplog, config_with, error, lines):
     """The limit on log lines does not apply to the callback, and other errors are not logged."""
     received = []
-    cluster.config |= config_with(received.append)
+    cluster.config |= config_with(lambda error: received.append(error))  # A built-in function would get no log line.
     report_at_each_poll(error)
     list(cluster.results(MINUTES, 1))
     assert received == [error] * 7  # There is a poll every 0.15 s.
@@ -95,9 +95,10 @@ def test_an_exception_of_the_callback_is_raised_by_the_poll(config_with):
     member.close()
 
 
-def test_ctrl_c_during_an_outage_stays_a_keyboard_interrupt():
-    """If the signal's handler runs inside ``error_cb``, confluent-kafka 2.16 raises ``SystemError`` instead."""
-    member = real_member({})
+@pytest.mark.parametrize("config", [{}, {"error_cb": [].append}, {"error_cb": partial([].insert, 0)}])
+def test_ctrl_c_during_an_outage_stays_a_keyboard_interrupt(config):
+    """If the signal's handler runs inside ``error_cb``, confluent-kafka raises ``SystemError`` instead."""
+    member = real_member(config)
     member.join()
     # No Python code runs between these two calls, so the signal is still pending when the client reports the refused connection.
     calls = [_thread.interrupt_main, partial(member._consumer.consume, 1, 0.5)]

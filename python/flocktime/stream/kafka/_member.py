@@ -9,6 +9,7 @@ from __future__ import annotations
 import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable
+from inspect import isbuiltin
 from itertools import groupby
 from operator import methodcaller
 from typing import Any, Final, NamedTuple
@@ -91,12 +92,14 @@ def _collecting_errors(settings: dict[str, Any], errors: list[KafkaError]) -> di
     # The client merges this deprecated dictionary over the other settings, so an ``error_cb`` in it would replace ours.
     settings.update(settings.pop("default.topic.config", {}))
     if "error_cb" not in settings:
-        # A signal handler would run inside a Python function, and confluent-kafka 2.16 turns the handler's exception, such as
+        # A signal handler would run inside a Python function, and confluent-kafka turns the handler's exception, such as
         # ``KeyboardInterrupt``, into a ``SystemError``. No handler runs inside a built-in method.
         return settings | {"error_cb": errors.append}
     callback = settings["error_cb"]
     if not callable(callback):
         return settings  # The client rejects it with a ``TypeError``.
+    if isbuiltin(getattr(callback, "func", callback)):
+        return settings  # For the same reason, do not wrap ``print``, or a ``partial`` of it, in a Python function.
 
     def on_error(error: KafkaError) -> None:
         errors.append(error)
