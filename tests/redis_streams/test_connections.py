@@ -123,19 +123,6 @@ def test_connections_to_the_primary_and_to_a_sentinel_are_replaced(client, link,
     assert client.xlen("events") == 2
 
 
-def test_a_silent_sentinel_is_not_connected_again_if_the_primary_has_answered(client, link):
-    """Over a slow link, that handshake would take longer than an exit waits."""
-    with Sentinel(link) as sentinel, DelayingProxy(sentinel.port) as link_to_sentinel:
-        shared = redis.Sentinel([("127.0.0.1", link_to_sentinel.port)], **PATIENT).master_for("shop")
-        shared.ping()
-        link_to_sentinel.drop_silently()
-        with _dropped._next_connection(shared) as older:
-            older.send_command("PING")
-            until(older.can_read)
-            assert _dropped._answers_new_connection(shared.connection_pool, older)
-        assert link_to_sentinel.connections == 1
-
-
 def test_a_connection_to_a_node_of_a_cluster_is_replaced(start_server, idle):
     """The writer tests the connection to the node that has its stream.
 

@@ -9,9 +9,10 @@ import pytest
 import redis.asyncio
 
 import flocktime.stream as fs
+from flocktime.stream._table import transactions
 from flocktime.stream.redis import RecordsDeleted, results, results_async
 from tests.redis_streams.collecting import CHECKPOINT, fill
-from tests.redis_streams.following import FUTURE, MINUTES, follow_fixture, only_sqlite, source_fixture  # noqa: F401
+from tests.redis_streams.following import FUTURE, MINUTES, follow_fixture, only_postgresql, only_sqlite, source_fixture  # noqa: F401
 from tests.waiting import until
 
 pytestmark = pytest.mark.processes
@@ -71,6 +72,23 @@ def test_old_rows_do_not_hide_new_results(client, database, follow, caplog, opti
     follow(query=counting(10, **options))
     assert totals(database) == ([4, 4, 40, 40] if lost == "oldest entries too" else [40, 40, 40, 40])
     assert (demoted(database), caplog.text.count(NO_PROGRESS)) == ([], 1)
+
+
+@only_postgresql
+def test_a_demotion_that_times_out_does_not_stop_the_collector(client, database, follow, caplog, monkeypatch):
+    """On a large table, it would exceed ``statement_timeout`` at each start."""
+    monkeypatch.setattr(transactions, "OUTAGE_S", 5)
+    add(client, 0, 1)
+    follow()
+    delete_progress(database)
+    database.sql("CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE query_canceled; END $$")
+    database.sql(
+        "CREATE TRIGGER slow BEFORE UPDATE ON results FOR EACH ROW WHEN (NEW.revision < 0) EXECUTE FUNCTION fail()"
+    )
+    follow(2)
+    follow(3)
+    assert (totals(database), demoted(database)) == ([4, 4, 1], [])
+    assert caplog.text.count("keep their revisions, because statement_timeout") == 1
 
 
 @only_sqlite

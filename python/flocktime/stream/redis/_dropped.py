@@ -109,8 +109,6 @@ def _answers_new_connection(pool: Any, older: Any) -> bool:
     # To connect, a Sentinel client asks its first Sentinel for the address, over a connection that was idle too.
     if manager := getattr(pool, "sentinel_manager", None):
         _test(manager.sentinels[0], _answers_soon)
-        if _answers_within(older, 0):  # Otherwise a distant Sentinel would cost a whole handshake.
-            return True
     connection = pool.connection_class(**{**pool.connection_kwargs, "retry": Retry(NoBackoff(), 0)})
     send = connection.send_packed_command
 
