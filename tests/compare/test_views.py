@@ -44,6 +44,7 @@ def test_a_view_does_not_lose_a_table_that_was_left_out(topic):
         "SELECT * FROM old WHERE kind = 'on-time'",
         "SELECT key, count(*) AS rows FROM old GROUP BY key",
         "SELECT DISTINCT key FROM old",
+        "SELECT old.key FROM flocktime_progress AS p, old WHERE p.partition = old.partition",
         "SELECT * FROM old WHERE window_end > '2026-03-01 12:01:00.000000+00:00'",
     ],
 )
@@ -104,18 +105,20 @@ def test_sqlite_finds_each_spelling_of_a_table(topic, written):
 
 
 @pytest.mark.parametrize(
-    ("database", "view", "cut"),
+    ("database", "view", "cut", "union"),
     [
-        ("sqlite", "report", "2026-03-01 12:05:00+02:00"),  # SQLite compares this as text, and ignores its offset.
-        pytest.param("postgresql", "reports.report", "2026-03-01 12:05:00Z", marks=pytest.mark.processes),
+        # SQLite compares this time as text, and ignores its offset.
+        ("sqlite", "report", "2026-03-01 12:05:00+02:00", "UNION ALL"),
+        ("sqlite", "report", "2026-03-01 12:05:00.000000+00:00", "UNION"),
+        pytest.param("postgresql", "reports.report", "2026-03-01 12:05:00Z", "UNION ALL", marks=pytest.mark.processes),
     ],
     indirect=["database"],
 )
-def test_no_view_is_printed_that_lacks_an_earlier_table(topic, view, cut):
-    """The existing view cannot be rewritten, because of its time or its schema."""
+def test_no_view_is_printed_that_lacks_an_earlier_table(topic, view, cut, union):
+    """The existing view cannot be rewritten, because of its time, its schema, or its removal of duplicates."""
     topic.change_query()
     topic.follow("third")
-    query = f"SELECT * FROM old WHERE window_end <= '{cut}' UNION ALL SELECT * FROM new WHERE window_end > '{cut}'"
+    query = f"SELECT * FROM old WHERE window_end <= '{cut}' {union} SELECT * FROM new WHERE window_end > '{cut}'"
     if "." in view:
         topic.database.sql("CREATE SCHEMA IF NOT EXISTS reports")
     topic.database.sql(f"CREATE VIEW {view} AS {query}")

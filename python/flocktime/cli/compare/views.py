@@ -53,7 +53,7 @@ class Views:
         self._views = []
         for name, definition, is_replaceable in snapshot.select(snapshot.dialect.select_views):
             query = " ".join(_NOISE.sub(" ", _SPELLING.sub(r"\1", definition or "")).split())
-            if re.search(rf"\b(FROM|JOIN) {old.name}\b(?!\.)", query, re.IGNORECASE):
+            if re.search(rf"\b(FROM([\w ]+,)*|JOIN) ?\b{old.name}\b(?!\.)", query, re.IGNORECASE):
                 view = self._parse(name, query)
                 self._views.append(view if is_replaceable else view._replace(columns=None))
 
@@ -131,7 +131,7 @@ class Views:
     def _parse(self, name: str, query: str) -> View:
         branches = []
         selections: set[str | None] = set()
-        for text in re.split(r" UNION ALL ", query, flags=re.IGNORECASE):
+        for text in re.split(r" UNION (?:ALL )?", query, flags=re.IGNORECASE):
             table, unqualified = _without_qualifiers(text)
             try:
                 branch = Branch(table, self._bound(">", unqualified), self._bound("<=", unqualified))
@@ -142,7 +142,7 @@ class Views:
             branches.append(branch)
             selections.add(plain[1].replace(" ", "") if plain else None)
         selection = selections.pop() if len(selections) == 1 else None
-        if selection is None or not _is_chain(branches):
+        if selection is None or not _is_chain(branches) or re.search(r" UNION (?!ALL )", query, re.IGNORECASE):
             return View(name, branches, None)
         return View(name, branches, selection.split(","))
 
