@@ -76,8 +76,8 @@ def test_old_rows_do_not_hide_new_results(client, database, follow, caplog, opti
 
 @only_postgresql
 def test_a_demotion_that_times_out_does_not_stop_the_collector(client, database, follow, caplog, monkeypatch):
-    """On a large table, it would exceed ``statement_timeout`` at each start."""
-    monkeypatch.setattr(transactions, "OUTAGE_S", 5)
+    """On a large table, it would exceed ``statement_timeout`` at each start, even a timeout above ``OUTAGE_S``."""
+    monkeypatch.setattr(transactions, "OUTAGE_S", 0)
     add(client, 0, 1)
     follow()
     delete_progress(database)
