@@ -56,12 +56,12 @@ def test_the_mean_divides_a_named_tuple_only_once(window):
 
 
 @EVERY_WINDOW
-@pytest.mark.parametrize("make", [np.array, pd.Series])
+@pytest.mark.parametrize("make", [np.array, pd.Series, pd.DataFrame])
 def test_the_mean_of_decimal_arrays_stays_exact(make, window):
     """An integer beside the decimals, as from ``tax or 0``, does not become a float."""
     amounts = [[Decimal("0.1"), 0], [Decimal("0.2"), Decimal("0.3")], [Decimal("0.3"), Decimal("0.6")]]
     found = aggregated([make(each) for each in amounts], window, mean=fs.mean("value"))
-    assert found["mean"].tolist() == [Decimal("0.2"), Decimal("0.3")]
+    assert np.ravel(found["mean"]).tolist() == [Decimal("0.2"), Decimal("0.3")]
 
 
 def test_a_restored_total_of_dates_opens():
