@@ -64,6 +64,13 @@ def test_the_mean_of_decimal_arrays_stays_exact(make, window):
     assert np.ravel(found["mean"]).tolist() == [Decimal("0.2"), Decimal("0.3")]
 
 
+@EVERY_WINDOW
+def test_the_mean_divides_no_container_of_unknown_types(window):
+    """A column that is named ``dtype`` hides the types of a DataFrame's other columns."""
+    frames = [pd.DataFrame({"dtype": [1, 1], "tax": [Decimal(3), tax]}) for tax in (0, Decimal(1), Decimal(2))]
+    assert aggregated(frames, window, mean=fs.mean("value"))["mean"]["tax"].tolist() == [3, 1]
+
+
 def test_a_restored_total_of_dates_opens():
     """Its mean cannot be calculated, but the other aggregates of the saved run need it to load."""
     days = np.array(["2026-01-01"], "datetime64[s]")
