@@ -46,8 +46,8 @@ def check_machine(page: str) -> None:
     missing = [f"{program} ({source})" for program, source in needed.items() if not shutil.which(program)]
     if missing:
         raise PublishError(f"install these programs first: {', '.join(missing)}")
-    if page == "engines" and os.geteuid() != 0:
-        raise PublishError("the page 'engines' needs root for a network namespace: run as root, or name another page")
+    if page in ("distance", "engines") and os.geteuid() != 0:
+        raise PublishError(f"the page {page!r} needs root for a network namespace: run as root, or name another page")
 
 
 def install(environment: Environment) -> None:

@@ -62,6 +62,12 @@ PAGES = {
     },
     "distance": {
         "distance": Job(GIL, "benches distance"),
+        "200 partitions": Job(
+            GIL, "benches distance --parts kafka200 --rtts 0,100 --loads live --seconds 20 --limit 30"
+        ),
+        "pathway": Job(
+            ENGINES, "benches distance --parts kafka,pathway --rtts 100 --loads backlog --rows 240000 --limit 60"
+        ),
         "at rest": Job(GIL, "benches at_rest"),
     },
     "engines": {

@@ -3,6 +3,9 @@
 A proxy adds each round-trip time of ``--rtts``, in milliseconds. A backlog has ``--rows`` rows. The live load is measured for
 ``--seconds``. No measurement waits longer than ``--limit`` seconds for its rows, even if the collector falls behind.
 
+Two parts run only if ``--parts`` names them. ``kafka200`` has 200 partitions. ``pathway`` needs ``--loads backlog``, root, and
+the engines in benches/comparison/README.md.
+
 Takes 3 min. Needs PostgreSQL, psycopg, redis-server, confluent-kafka, Java 17 and the folder ``KAFKA_JARS``.
 """
 
@@ -12,12 +15,15 @@ import math
 import sys
 import time
 from collections.abc import Sequence
+from contextlib import nullcontext
 from statistics import median
 
 from benches.common.command import chosen, run
+from benches.comparison.pins import check_engines
 from benches.python.distance import servers, workload
-from benches.python.distance.subjects import SUBJECTS, Row, Subject, wait_for_first_row
+from benches.python.distance.subjects import FURTHER_SUBJECTS, SUBJECTS, KafkaFollower, Row, Subject, wait_for_first_row
 from tests.campaigns.common.figures import Table
+from tests.campaigns.flock.namespaces import own_loopback
 
 LOADS = ("backlog", "live")
 
@@ -74,12 +80,20 @@ def distance(*, rtts: str, parts: str, loads: str, rows: int, seconds: int, limi
     if seconds < 1 or seconds % workload.WINDOW_S:
         raise ValueError(f"--seconds must be a positive multiple of the window's {workload.WINDOW_S} s, not {seconds}")
     rtts_ms = servers.round_trips_ms(rtts)
-    chosen_parts = chosen("part", parts, SUBJECTS)
+    subjects = SUBJECTS | FURTHER_SUBJECTS
+    chosen_parts = chosen("part", parts, subjects)
     chosen_loads = chosen("load", loads, LOADS)
+    network = nullcontext()
+    if "pathway" in chosen_parts:
+        if "live" in chosen_loads:
+            raise ValueError("the part 'pathway' has no comparable live delay: add --loads backlog")
+        check_engines()
+        network = own_loopback()  # Pathway cannot send telemetry from there.
+    with_kafka = any(issubclass(subjects[part], KafkaFollower) for part in chosen_parts)
     table = Table("distance", "servers that are far away", {"rows": rows, "seconds": seconds, "limit": limit})
-    with servers.running(with_kafka="kafka" in chosen_parts) as running:
+    with network, servers.running(with_kafka=with_kafka) as running:
         for part in chosen_parts:
-            subject = SUBJECTS[part]
+            subject = subjects[part]
             for rtt_ms in rtts_ms:
                 running.set_round_trip(rtt_ms)
                 table.add(f"{subject.label} at {rtt_ms} ms", rtt_ms, "ms")

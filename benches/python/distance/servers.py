@@ -27,6 +27,8 @@ class Servers:
     database: psycopg.Connection
     database_proxy: DelayingProxy
     broker: Broker | None
+    #: For the files of a measured process, which ends without cleaning up.
+    folder: Path
 
     @property
     def redis_url(self) -> str:
@@ -62,6 +64,7 @@ def running(*, with_kafka: bool) -> Iterator[Servers]:
             database=stack.enter_context(psycopg.connect(host=host, user="postgres", autocommit=True)),
             database_proxy=stack.enter_context(DelayingProxy(f"{host}/.s.PGSQL.5432")),
             broker=broker,
+            folder=Path(stack.enter_context(TemporaryDirectory())),
         )
 
 

@@ -29,10 +29,10 @@ class Row(NamedTuple):
 
 
 class Worker(ChildProcess):
-    """A process that runs a job of ``worker.py``."""
+    """A process that runs a job of ``worker.py``, or of another module in this folder."""
 
-    def __init__(self, job: str, *arguments: str) -> None:
-        super().__init__(job, "benches.python.distance.worker", [job, *arguments])
+    def __init__(self, job: str, *arguments: str, module: str = "worker") -> None:
+        super().__init__(job, f"benches.python.distance.{module}", [job, *arguments])
 
     def cpu_s(self) -> float:
         """Return the CPU time of all threads since the job began. Raises ``HarnessError`` if the job has failed."""
@@ -97,6 +97,8 @@ class RedisWriter(Subject):
 class Follower(Subject):
     """``Table.follow`` into PostgreSQL. A row is due when the producer sends the first event that can close its window."""
 
+    partitions = workload.PARTITIONS
+
     @abstractmethod
     def start(self) -> Worker:
         """Start the collector."""
@@ -110,7 +112,7 @@ class Follower(Subject):
         """Append an event to the log now, without the proxy."""
 
     def with_backlog(self, rows: int) -> Worker:
-        self.fill(workload.backlog(rows))
+        self.fill(workload.backlog(rows, self.partitions))
         return self.start()
 
     @contextmanager
@@ -163,7 +165,7 @@ class KafkaFollower(Follower):
     def __init__(self, servers: Servers) -> None:
         super().__init__(servers)
         self._broker = servers.broker
-        self._broker.create(self.name, workload.PARTITIONS, message_timestamp_after_max_ms="500")
+        self._broker.create(self.name, self.partitions, message_timestamp_after_max_ms="500")
         self._producer = Producer(
             {"bootstrap.servers": self._broker.address, "enable.idempotence": True, "log_level": 0}
         )
@@ -172,11 +174,11 @@ class KafkaFollower(Follower):
         return Worker("follow_kafka", self._broker.address, self.servers.database_url, self.name)
 
     def fill(self, events: list[Event]) -> None:
-        messages = (broker.Event(event["key"] % workload.PARTITIONS, event, event["at"]) for event in events)
+        messages = (broker.Event(event["key"] % self.partitions, event, event["at"]) for event in events)
         self._broker.send(self.name, messages)
 
     def send(self, event: Event) -> None:
-        self._producer.produce(self.name, json.dumps(event), partition=event["key"] % workload.PARTITIONS)
+        self._producer.produce(self.name, json.dumps(event), partition=event["key"] % self.partitions)
 
     @contextmanager
     def live(self) -> Iterator[Worker]:
@@ -185,7 +187,27 @@ class KafkaFollower(Follower):
         self._producer.flush(10)
 
 
+class WideKafkaFollower(KafkaFollower):
+    """The partitions do not fit into one transaction."""
+
+    label = "follow from 200 partitions"
+    partitions = 200
+
+
+class Pathway(KafkaFollower):
+    """Pathway stores the same counts. It does not wait for the end of a window, so only its backlog can be compared."""
+
+    label = "Pathway"
+
+    def start(self) -> Worker:
+        port = str(self.servers.database_proxy.port)
+        state_folder = str(self.servers.folder / self.name)
+        return Worker("follow_kafka", self._broker.address, port, self.name, state_folder, module="on_pathway")
+
+
 SUBJECTS = {"writer": RedisWriter, "redis": RedisFollower, "kafka": KafkaFollower}
+#: These run only if they are named.
+FURTHER_SUBJECTS = {"kafka200": WideKafkaFollower, "pathway": Pathway}
 
 
 def wait_for_first_row(subject: Subject, worker: Worker, limit_s: float = 60) -> None:

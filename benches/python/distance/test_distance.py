@@ -24,6 +24,12 @@ def test_a_short_run_stores_every_row(part):
     assert all(0 < value < math.inf for value in (rate, cpu_per_row, delay, cpu_per_second))
 
 
+def test_pathway_gets_no_live_delay(capsys):
+    """It writes a row before the row is due, so its delay would be negative."""
+    assert command.main(["--parts=pathway"]) == 2
+    assert "add --loads backlog" in capsys.readouterr().err
+
+
 def test_a_short_run_at_rest():
     """Each part has its own figure."""
     table = at_rest.at_rest(rtts="0", parts="in_order,writer,redis", settle=0, seconds=0.1)

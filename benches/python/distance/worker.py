@@ -10,6 +10,7 @@ import os
 import sys
 import threading
 import time
+from collections.abc import Callable
 
 import psycopg  # noqa: F401  # ``Table`` would import it later, during the measurement.
 from benches.python.distance import workload
@@ -67,9 +68,6 @@ def follow_kafka(address: str, database: str, name: str) -> None:
     fs.Table(database, name).follow(source)
 
 
-JOBS = {job.__name__: job for job in (merge, write_backlog, write_live, follow_redis, follow_kafka)}
-
-
 def report(after_imports_s: float) -> None:
     for _ in sys.stdin:
         cpu_s = time.process_time() - after_imports_s
@@ -77,6 +75,12 @@ def report(after_imports_s: float) -> None:
     os._exit(0)  # An orderly stop could take long if the job has fallen behind.
 
 
-if __name__ == "__main__":
+def main(*jobs: Callable[..., None]) -> None:
+    """Run the job that the first argument of the process names."""
+    by_name = {job.__name__: job for job in jobs}
     threading.Thread(target=report, args=[time.process_time()], daemon=True).start()
-    JOBS[sys.argv[1]](*sys.argv[2:])
+    by_name[sys.argv[1]](*sys.argv[2:])
+
+
+if __name__ == "__main__":
+    main(merge, write_backlog, write_live, follow_redis, follow_kafka)

@@ -26,7 +26,7 @@ class Event(TypedDict):
     at: int
 
 
-def backlog(rows: int) -> list[Event]:
+def backlog(rows: int, partitions: int = PARTITIONS) -> list[Event]:
     """Return ``rows`` events from an hour ago, followed by one event per partition that closes their windows."""
     first_s = window_start_s(time.time() - 3600)
     events = []
@@ -34,7 +34,7 @@ def backlog(rows: int) -> list[Event]:
         window, key = divmod(number, BACKLOG_KEYS)
         events.append(Event(key=key, at=1000 * (first_s + window * WINDOW_S)))
     closing_ms = events[-1]["at"] + 60_000
-    return events + [Event(key=key, at=closing_ms) for key in range(PARTITIONS)]
+    return events + [Event(key=key, at=closing_ms) for key in range(partitions)]
 
 
 def send_live(send: Callable[[Event], object], stop: threading.Event) -> None:

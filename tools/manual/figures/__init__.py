@@ -45,7 +45,12 @@ PAGES = {
     "conditions": Page(
         conditions, ("docs/reference/benchmarks.md",), "The figures in this section", "conditions figures"
     ),
-    "distance": Page(distance, ("docs/reference/benchmarks.md",), "The figures in this section", "distance figures"),
+    "distance": Page(
+        distance,
+        ("docs/reference/benchmarks.md", "docs/operations/pipeline.md"),
+        "The figures in this section",
+        "distance figures",
+    ),
     "engines": Page(engines, ("docs/reference/stream-engines.md",), "All figures on this page"),
 }
 
