@@ -50,9 +50,18 @@ class Money(namedtuple("Money", "cents currency")):
 
 
 @EVERY_WINDOW
-def test_the_mean_divides_a_named_tuple_only_once(window):
+@pytest.mark.parametrize("dtype", [None, "int64"])
+def test_the_mean_divides_a_named_tuple_only_once(window, dtype, monkeypatch):
     """The division of a program's own class may return another type."""
+    monkeypatch.setattr(Money, "dtype", dtype, raising=False)
     assert aggregated([Money(1, "EUR"), Money(2, "EUR"), Money(6, "EUR")], window, mean=fs.mean("value")) == {"mean": 3}
+
+
+@EVERY_WINDOW
+def test_the_mean_accepts_large_integers_of_arrow(window):
+    """Arrow refuses to add an integer above 2**53 to a float."""
+    times = pd.Series([2**60], dtype="int64[pyarrow]")
+    assert aggregated([times] * 3, window, mean=fs.mean("value"))["mean"].tolist() == [2**60]
 
 
 @EVERY_WINDOW
