@@ -42,7 +42,7 @@ def test_the_section_on_distance_names_its_own_run():
     run = Run.load("distance")
     for record in run.records.values():
         record["machine"] |= {"flocktime": "99.0.0", "processor": "Abacus"}
-    [text] = figures.filled("distance", run).values()
+    text = figures.filled("distance", run)[ROOT / "docs/reference/benchmarks.md"]
     other_sections, section = text.split("## What if the server is far away?")
     for fact in ("flocktime 99.0.0", "Abacus"):
         assert fact in section
