@@ -4,8 +4,8 @@ use std::fs;
 use std::mem;
 use std::path::Path;
 use std::process;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, mpsc};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -104,6 +104,21 @@ fn clocks_follow_the_member() {
     assert!(shows(&source, &guidance.discipline));
     assert_eq!((source.bounded_reading().map(|reading| reading.bound), other.status().error_ns), (Ok(None), None));
     assert_eq!(source.max_drift_us(Some(500_000)), Some(500_000));
+}
+
+/// Clocks read a time before 1970 as zero. That reading is not ahead of the flock, so the page extends the lease.
+#[test]
+fn a_line_before_1970_blocks_no_clock() {
+    let directory = Directory::new();
+    let page = open(&directory.path().join("page"));
+    let mut role = take(&page, LONG_ROUND_NS);
+    role.publish(&ahead(-2 * BASE_NS), State::Synchronised).expect("it has the role");
+    let state = Arc::new(PageState::new(Arc::clone(&page), OnExpiry::Extend, || false));
+    let clock = Clock::sharing(state, source(&page), Config::new(fresh_node));
+    let (sender, receiver) = mpsc::channel();
+    thread::spawn(move || sender.send(clock.advance_epoch("a new epoch is beyond every lease", true)));
+    let issued = receiver.recv_timeout(TIMEOUT).expect("the call returns").expect("a timestamp");
+    assert_eq!((issued.epoch(), issued.physical_us()), (1, 0));
 }
 
 /// Without a line, clocks refuse for as long as a member says so.
