@@ -16,7 +16,7 @@ from flocktime.replay._tail.slow_calls import evaluated
 from flocktime.replay.formats import read_spans
 from tests.cli.call_world import System
 from tests.cli.costliest import names_the_costliest
-from tests.replay.recorded import path_of
+from tests.replay.recorded import needs_traces, path_of
 from tests.tracing import count_steps
 
 if TYPE_CHECKING:
@@ -321,6 +321,7 @@ def test_the_time_grows_with_the_size(name: str, tmp_path: Path) -> None:
     assert steps(800) < 24 * steps(100)
 
 
+@needs_traces
 @pytest.mark.parametrize(
     ("name", "calls", "service"),
     [
