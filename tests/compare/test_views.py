@@ -110,7 +110,9 @@ def test_sqlite_finds_each_spelling_of_a_table(topic, written):
         # SQLite compares this time as text, and ignores its offset.
         ("sqlite", "report", "2026-03-01 12:05:00+02:00", "UNION ALL"),
         ("sqlite", "report", "2026-03-01 12:05:00.000000+00:00", "UNION"),
-        pytest.param("postgresql", "reports.report", "2026-03-01 12:05:00Z", "UNION ALL", marks=pytest.mark.processes),
+        pytest.param(
+            "postgresql", "dashboards.report", "2026-03-01 12:05:00Z", "UNION ALL", marks=pytest.mark.processes
+        ),
     ],
     indirect=["database"],
 )
@@ -120,7 +122,7 @@ def test_no_view_is_printed_that_lacks_an_earlier_table(topic, view, cut, union)
     topic.follow("third")
     query = f"SELECT * FROM old WHERE window_end <= '{cut}' {union} SELECT * FROM new WHERE window_end > '{cut}'"
     if "." in view:
-        topic.database.sql("CREATE SCHEMA IF NOT EXISTS reports")
+        topic.database.sql("CREATE SCHEMA IF NOT EXISTS dashboards")
     topic.database.sql(f"CREATE VIEW {view} AS {query}")
     found = topic.compare(480, ("new", "third"))
     assert found["sql"].startswith("-- ")
