@@ -74,6 +74,39 @@ def test_the_mean_of_decimal_arrays_stays_exact(make, window):
 
 
 @EVERY_WINDOW
+@pytest.mark.parametrize("make", [np.array, pd.Series, pd.DataFrame, pd.array])
+def test_the_mean_accepts_an_integer_array_among_decimal_arrays(make, window):
+    """An array has integers if all its amounts happen to be whole. It may begin a window, a slice or a session."""
+    for order in permutations([[0, 3], [0, 0], [Decimal("0.3"), Decimal("0.6")]]):
+        found = aggregated([make(each) for each in order], window, mean=fs.mean("value"))
+        assert np.ravel(found["mean"]).tolist() == [Decimal("0.1"), Decimal("1.2")]
+
+
+@EVERY_WINDOW
+def test_the_mean_accepts_integers_among_decimals_beside_a_column_of_floats(window):
+    """Each column of a DataFrame keeps its own type."""
+    for order in permutations([0, 0, Decimal("0.3")]):
+        frames = [pd.DataFrame({"tax": [tax], "weight": [0.5]}) for tax in order]
+        found = aggregated(frames, window, mean=fs.mean("value"))
+        assert found["mean"].to_dict("list") == {"tax": [Decimal("0.1")], "weight": [0.5]}
+
+
+def test_the_mean_does_not_count_whole_floats_as_durations():
+    """A stray array of durations must not turn a mean of floats into a duration."""
+    for earlier, later in permutations([np.array([2.0]), np.array([3], "m8[s]")]):
+        with pytest.raises(TypeError, match="m8"):
+            fs.mean("value").merge((1, earlier), (1, later))
+
+
+@pytest.mark.parametrize("inexact", [0.5, math.nan, math.inf, 2.0**60])
+def test_the_mean_does_not_round_floats_to_add_them_to_decimals(inexact):
+    """Only a float that is an exact integer can be added to a ``Decimal``."""
+    fold = fs.mean("value")
+    with pytest.raises(TypeError, match="Decimal"):
+        fold.merge((1, np.array([Decimal(1)])), (1, np.array([inexact])))
+
+
+@EVERY_WINDOW
 def test_the_mean_divides_no_container_of_unknown_types(window):
     """A column that is named ``dtype`` hides the types of a DataFrame's other columns."""
     frames = [pd.DataFrame({"dtype": [1, 1], "tax": [Decimal(3), tax]}) for tax in (0, Decimal(1), Decimal(2))]
