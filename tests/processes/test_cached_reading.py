@@ -94,8 +94,12 @@ for second in range(1, 50):
 """)
 
 
+@pytest.mark.parametrize("variables", ["no counter"], indirect=True)
 def test_a_coarse_raw_clock_does_not_make_timestamps_lag(run):
-    """That clock has steps of 4 ms. A pause between the two readings can only make the timestamp later."""
+    """That clock has steps of 4 ms. A pause between the two readings can only make the timestamp later.
+
+    A kernel that uses the CPU's counter derives its raw clock from that counter, so its raw clock is never coarse.
+    """
     run("""
 machine.coarsen()
 clock = Clock.open(page)
