@@ -56,8 +56,10 @@ class Relay:
     def cut_off(self):
         """Break all connections, as if the client's process were killed."""
         self.is_cut_off = True
+        # The client may restart during the loop, and its new connections must survive.
+        connections = list(self._sockets)
         self.on_cut_off()
-        for connection in self._sockets:
+        for connection in connections:
             _shut_down(connection)
 
     def close(self):
