@@ -8,7 +8,8 @@ import struct
 from tests.replay.otlp import START, TRACE, otlp
 from tests.repository import ROOT
 
-SAMPLES = ROOT / "tests" / "compatibility"
+PREVIOUS = ROOT / "tests" / "compatibility" / "previous"
+SAMPLES = ROOT / "tests" / "compatibility" / "stored"
 RELEASE = SAMPLES / "0.12.0"
 
 # The actions of the target ``packets``.
@@ -22,7 +23,7 @@ def event(action, argument, data=b""):
 
 
 def packets():
-    samples = [bytes.fromhex(line) for line in (RELEASE / "packets.txt").read_text().split()]
+    samples = [bytes.fromhex(line) for line in (PREVIOUS / "packets.txt").read_text().split()]
     wait = event(RUN, 15)
     scripts = [event(EXCHANGE_HEADERS, 1) * 4 + event(RUN, 1) + event(EXCHANGE_HEADERS, 0) * 4]
     for packet in samples[::3]:

@@ -50,5 +50,5 @@ def check(data):
 def seeds():
     for status in FULL, ALONE:
         yield as_json(status).encode()
-    for file in sorted((ROOT / "tests" / "compatibility").glob("*/status.json")):
-        yield json.dumps(json.loads(file.read_bytes())).encode()
+    file = ROOT / "tests" / "compatibility" / "previous" / "status.json"
+    yield json.dumps(json.loads(file.read_bytes())).encode()

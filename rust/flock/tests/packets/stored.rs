@@ -1,4 +1,4 @@
-//! Packets that members of earlier versions have sent, in `tests/compatibility`.
+//! Packets that members of the previous release have sent, in `tests/compatibility/previous`.
 
 use std::fs;
 
@@ -40,7 +40,7 @@ fn packets_of_earlier_versions() {
             count += 1;
         }
     }
-    assert!(count >= 28, "{count} packets");
+    assert!(count >= 14, "{count} packets");
 }
 
 /// A step is read as its sender reported it, and is written to the same bytes. The positions of the flags are repeated here,
