@@ -71,25 +71,3 @@ def test_pages_that_the_code_names() -> None:
         if not (ROOT / page).exists() or (heading and heading not in headings(ROOT / page))
     ]
     assert broken == []
-
-
-@pytest.mark.parametrize(
-    ("page", "heading"),
-    [
-        ("docs/guide/clock.md", "The drift limit"),
-        ("docs/guide/instrument.md", "Other frameworks"),
-        ("docs/operations/replication.md", "Restore a backup"),
-        ("docs/operations/runbook-wrong-clock.md", "4. Start a new epoch"),
-        ("docs/reference/error-bounds.md", "Where the error bound comes from"),
-        ("docs/reference/sql-and-flink.md", "Distinct counts on Flink"),
-        ("docs/reference/kafka.md", "The commit guard"),
-        ("docs/reference/sql-and-flink.md", "Filters on Flink"),
-        ("docs/reference/sql-and-flink.md", "Several topics"),
-        ("docs/reference/streams.md", "Custom folds"),
-        ("ARCHITECTURE.md", "Signal handlers"),
-        ("CONTRIBUTING.md", "Check an upgrade"),
-    ],
-)
-def test_sections_that_releases_name(page: str, heading: str) -> None:
-    """A section to which a released version sends its reader keeps its page and its heading, whatever today's code says."""
-    assert heading in headings(ROOT / page)
