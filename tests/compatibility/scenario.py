@@ -1,4 +1,4 @@
-"""A scenario for ``flocktime sim --file`` that uses every kind of fault. Add new keys before you record a release."""
+"""The scenarios that a release records."""
 
 from __future__ import annotations
 
@@ -26,6 +26,7 @@ KINDS = [
     "pause",
     "restart",
 ]
+#: This scenario uses every key and every kind of fault. Add new keys before you record a release.
 SCENARIO = {
     "name": "everything",
     "nodes": 70,
@@ -63,4 +64,13 @@ SCENARIO = {
     "churn": {"every_s": 4, "share": 0.02, "from_s": 4},
     "partitions": [{"from_s": 6, "to_s": 7, "members": each} for each in ({"first": 1}, {"last": 1}, {"share": 0.1})],
     "faults": [{"members": {"list": [at]}, "from_s": 5, "to_s": 8, "kind": kind} for at, kind in enumerate(KINDS)],
+}
+#: The outcome of this scenario is small, but each of its lists has an entry.
+ONE_LIAR = {
+    "name": "one liar",
+    "nodes": 5,
+    "seconds": 60,
+    "sample_every_s": 30,
+    "traffic": {"messages_per_s": 2},
+    "faults": [{"members": {"list": [0]}, "from_s": 20, "kind": {"constant": {"offset_ms": 200}}}],
 }

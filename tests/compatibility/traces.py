@@ -7,7 +7,7 @@ import tempfile
 from pathlib import Path
 from typing import NamedTuple
 
-from tests.compatibility.commands import run
+from flocktime.cli.main import main
 
 CALLS = 12  # deskew moves no clock on the evidence of very few calls.
 START_US = 1_772_366_400_100_123
@@ -100,6 +100,5 @@ def corrected(name: str) -> str:
     with tempfile.TemporaryDirectory() as folder:
         source, output = Path(folder, "recorded.json"), Path(folder, "corrected.json")
         source.write_text(recorded(name))
-        code, _ = run("deskew", str(source), "--output", str(output))
-        assert code == 0
+        assert main(["deskew", str(source), "--output", str(output)]) == 0
         return output.read_text()

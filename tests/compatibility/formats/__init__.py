@@ -1,20 +1,15 @@
-"""Formats that processes of different versions exchange.
+"""One writer and one reader for each format.
 
-Each module in ``NAMES`` has two functions. ``write(folder)`` writes files with the installed flocktime. ``read(folder)`` is like
-a program in ``programs/``. It yields what flocktime makes of the files, and also their raw contents, as far as flocktime decides
-them. Without the raw contents, the same change in the writer and the reader would go unnoticed.
+Each module in ``NAMES`` has two functions. ``write(folder)`` writes files with the installed flocktime. ``read(folder)`` yields
+pairs ``(label, result)`` that describe what flocktime reads in those files. A result must not depend on the time, on the
+wording of a message, or on the version of Python or another package. Both functions also run with the previous release.
 """
 
-NAMES = (
-    "celery_result",
-    "cursor_table",
-    "django_cells",
-    "django_replica",
-    "feed",
+#: Only flocktime reads these formats, so their bytes may change as long as the previous release reads the same values.
+PRIVATE = (
     "kafka_limits",
     "kafka_sessions",
     "kafka_timing",
-    "log_lines",
     "log_record",
     "pickled_run",
     "saved_incomplete",
@@ -22,8 +17,18 @@ NAMES = (
     "saved_run",
     "saved_text",
     "saved_timestamps",
+    "stream_pickles",
+)
+#: Other programs read these formats too, so their readers also yield the raw contents.
+SHARED = (
+    "celery_result",
+    "cursor_table",
+    "django_cells",
+    "django_replica",
+    "feed",
+    "log_lines",
     "sqlalchemy_cells",
     "sqlalchemy_replica",
-    "stream_pickles",
     "tracestate",
 )
+NAMES = tuple(sorted(PRIVATE + SHARED))

@@ -8,7 +8,7 @@ from pathlib import Path
 from celery import Celery
 
 from flocktime.integrations.celery import connect
-from tests.compatibility.programs import Results, later_clock, manual_clock
+from tests.compatibility.formats.common import Results, later_clock, manual_clock
 
 
 def write(folder: Path) -> None:

@@ -9,7 +9,7 @@ from typing import Any
 
 from flocktime import Clock
 from flocktime.testing import ManualSource
-from tests.compatibility.programs import START_US, Results
+from tests.compatibility.formats.common import START_US, Results
 
 COLUMNS = ["id", "text", "stars", "low", "high", "deleted"]
 

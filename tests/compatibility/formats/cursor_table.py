@@ -10,8 +10,8 @@ from sqlalchemy.orm import DeclarativeBase
 
 from flocktime.integrations.replication.sqlalchemy import Replicated, apply, changes, cursor
 from tests.compatibility.formats import replicas
+from tests.compatibility.formats.common import Results, attempt, manual_clock
 from tests.compatibility.formats.sqlalchemy_replica import empty_database
-from tests.compatibility.programs import Results, attempt, manual_clock
 
 
 def _model(*columns: str) -> Any:

@@ -10,8 +10,8 @@ from typing import Any
 from django.db import connection, models
 
 from tests.compatibility.formats import cells, replicas
+from tests.compatibility.formats.common import Results
 from tests.compatibility.formats.django_replica import migrate, missing_migrations, set_up, write_migration
-from tests.compatibility.programs import Results
 
 APP = "cells"
 

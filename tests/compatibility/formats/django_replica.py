@@ -20,7 +20,7 @@ from django.db.migrations.writer import MigrationWriter
 
 from flocktime.integrations.django import TimestampField
 from tests.compatibility.formats import replicas
-from tests.compatibility.programs import Results, later_clock, manual_clock
+from tests.compatibility.formats.common import Results, later_clock, manual_clock
 
 APP = "shop"
 

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import flocktime.stream as fs
 from flocktime.web import EventFeed
-from tests.compatibility.programs import Results, at
+from tests.compatibility.formats.common import Results, at
 
 Message = dict[str, str]
 

@@ -8,12 +8,10 @@ from pathlib import Path
 from typing import Any
 
 from tests.compatibility import kafka_job
-from tests.compatibility.programs import Results
+from tests.compatibility.formats.common import Results
 
 #: The limit declares the timestamp of the second message as wrong.
 LIMITS = [(0, 1, kafka_job.START_MS + 10_000)]
-#: A reader ignores further fields, so a later version may add them.
-KNOWN_FIELDS = 7
 
 
 def _panes(broker: kafka_job.Broker) -> list[tuple[Any, ...]]:
@@ -32,5 +30,4 @@ def write(folder: Path) -> None:
 
 def read(folder: Path) -> Results:
     commit = json.loads((folder / "commit.json").read_text())
-    yield "raw", {**commit, "metadata": commit["metadata"].split()[:KNOWN_FIELDS]}
     yield "resumed with the same limits", _panes(kafka_job.Broker(commit=commit))

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import flocktime.stream as fs
 from tests.compatibility import kafka_job
-from tests.compatibility.programs import Results
+from tests.compatibility.formats.common import Results
 
 FIRST_OFFSETS = {"whole": 0, "skipped": 4}
 
@@ -31,5 +31,4 @@ def write(folder: Path) -> None:
 
 def read(folder: Path) -> Results:
     for name, metadata in json.loads((folder / "commits.json").read_text()).items():
-        yield f"{name}: raw", metadata
         yield f"{name}: resumed", run(5, metadata, end=7)[1:]

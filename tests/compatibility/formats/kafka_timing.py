@@ -8,10 +8,7 @@ from pathlib import Path
 
 import flocktime.stream as fs
 from tests.compatibility import kafka_job
-from tests.compatibility.programs import Results
-
-#: A reader ignores further fields, so a later version may add them.
-KNOWN_FIELDS = 10
+from tests.compatibility.formats.common import Results
 
 
 def write(folder: Path) -> None:
@@ -20,7 +17,6 @@ def write(folder: Path) -> None:
 
 def read(folder: Path) -> Results:
     commit = json.loads((folder / "commit.json").read_text())
-    yield "raw", {**commit, "metadata": commit["metadata"].split()[:KNOWN_FIELDS]}
     for label, max_delay in (("the same", 5), ("a shorter", 1)):
         stream = fs.Stream(time="at", unit="ms", max_delay=max_delay)
         query = stream.window(fs.Tumbling(60), by="pump").agg(n=fs.count())

@@ -9,7 +9,7 @@ from pathlib import Path
 import structlog
 
 from flocktime.integrations.logging import stamp_logs, structlog_processor
-from tests.compatibility.programs import Results, manual_clock
+from tests.compatibility.formats.common import Results, manual_clock
 from tests.interpreters import run_python
 
 #: The first format has no timestamp, so its lines get a prefix.

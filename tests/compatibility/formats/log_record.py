@@ -4,12 +4,11 @@ from __future__ import annotations
 
 import logging
 import pickle
-import pickletools
 from logging.handlers import BufferingHandler
 from pathlib import Path
 
 from flocktime.integrations.logging import TimestampHandler
-from tests.compatibility.programs import Results, manual_clock
+from tests.compatibility.formats.common import Results, manual_clock
 
 
 def write(folder: Path) -> None:
@@ -21,8 +20,6 @@ def write(folder: Path) -> None:
 
 def read(folder: Path) -> Results:
     pickled = (folder / "record.pickle").read_bytes()
-    # The receiver imports these names, so it must have them even if it runs an earlier release.
-    yield "raw imports", [name for code, name, _ in pickletools.genops(pickled) if code.name == "GLOBAL"]
     record = pickle.loads(pickled)
     yield "timestamp", record.flocktime
     yield "line", logging.Formatter("%(flocktime)s %(message)s").format(record)

@@ -5,9 +5,9 @@ from __future__ import annotations
 import pickle
 from pathlib import Path
 
+from tests.compatibility.formats.common import Results
 from tests.compatibility.formats.saved_run import RECORDS, SAVED_AFTER, _outcome
 from tests.compatibility.formats.stream_pickles import _with_each_fold
-from tests.compatibility.programs import Results
 
 
 def write(folder: Path) -> None:

@@ -12,7 +12,7 @@ from typing import Any
 from uuid import UUID
 
 from flocktime import Timestamp
-from tests.compatibility.programs import Results, at
+from tests.compatibility.formats.common import Results, at
 
 #: A value of each type that a batch can carry in SQLite.
 VALUES = {

@@ -6,8 +6,8 @@ from pathlib import Path
 from typing import Any
 
 import flocktime.stream as fs
+from tests.compatibility.formats.common import Results
 from tests.compatibility.formats.saved_run import RECORDS, SAVED_AFTER, _outcome, in_each_window
-from tests.compatibility.programs import Results
 
 
 def _queries(**added: Any) -> dict[str, Any]:

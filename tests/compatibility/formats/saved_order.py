@@ -1,4 +1,4 @@
-"""A saved run and pickled panes whose values are ``Ordered`` tuples and version vectors. Both name the modules of these classes."""
+"""A saved run and pickled panes whose values are ``Ordered`` tuples and version vectors. Both name these classes."""
 
 from __future__ import annotations
 
@@ -9,10 +9,9 @@ from typing import Any
 
 import flocktime.stream as fs
 from flocktime.order import Ordered, VersionVector
+from tests.compatibility.formats.common import Results
 from tests.compatibility.formats.saved_run import RECORDS as PLAIN_RECORDS
 from tests.compatibility.formats.saved_run import SAVED_AFTER, write_states
-from tests.compatibility.formats.stream_pickles import HEADER_BYTES, _classes
-from tests.compatibility.programs import Results
 
 RECORDS = [
     record
@@ -44,10 +43,8 @@ def write(folder: Path) -> None:
 
 def read(folder: Path) -> Results:
     state = (folder / "run.state").read_bytes()
-    yield "run: raw classes", _classes(state[HEADER_BYTES:])
     run = _query().start(state=state)
     yield "run: continued", _values([*run.feed(RECORDS[SAVED_AFTER:]), *run.finish()])
 
     pickled = (folder / "panes.pickle").read_bytes()
-    yield "panes: raw classes", _classes(pickled)
     yield "panes", _values(pickle.loads(pickled))

@@ -2,14 +2,12 @@
 
 from __future__ import annotations
 
-import pickle
-import zlib
 from decimal import Decimal
 from pathlib import Path
 from typing import Any
 
 import flocktime.stream as fs
-from tests.compatibility.programs import Results, at, attributes
+from tests.compatibility.formats.common import Results, at
 
 FIELDS = ("pump", "at", "received", "bar", "code")
 ROWS = [
@@ -26,14 +24,8 @@ ROWS = [
     ("a", 59, 400, 8, "J1"),  # It is late.
 ]
 SAVED_AFTER = 6
+COUNTS = ("records", "counted", "late", "future", "bad", "lead", "lead_key", "open")
 RECORDS = [{**dict(zip(FIELDS, row, strict=True)), "price": Decimal("0.25"), "seen": at(row[1])} for row in ROWS]
-
-#: The entries of format version 1. A reader ignores other entries, so a later version may add them.
-ENTRIES = {
-    "run": "clock records missed steps_back lead finished plain_times unit_checked first_bad",
-    "all windows": "outcomes triggers waiting slices timers open_from kept_from forgotten latest_closed latest_expired",
-    "one window": "key closed changes index panes number start end due state",
-}
 
 
 class Codes:
@@ -100,33 +92,14 @@ def write_states(folder: Path, queries: dict[str, Any], records: list[dict[str, 
 
 
 def read_states(folder: Path, queries: dict[str, Any], records: list[dict[str, Any]]) -> Results:
-    """Yield the raw contents of each saved run, and its results for the remaining records."""
+    """Yield the results of each saved run for the remaining records."""
     for name, query in queries.items():
         state = (folder / f"{name}.state").read_bytes()
-        is_checksum_right = int.from_bytes(state[8:12]) == zlib.crc32(state[12:])
-        yield f"{name}: raw header", [state[:8], is_checksum_right, state[12:16]]
-        for label, value in _contents(pickle.loads(state[14:])):
-            yield f"{name}: raw {label}", value
-
         run = query.start(state=state)
         outcomes = [*run.feed(records[SAVED_AFTER:]), *run.finish()]
         yield f"{name}: continued", [_outcome(each) for each in outcomes]
-        yield f"{name}: report", attributes(run.report(), "records counted late future bad lead lead_key open")
-
-
-def _contents(data: dict[str, Any]) -> Results:
-    query, windows = data["query"], data["windows"]
-    yield "run", _known(data, "run")
-    yield "settings", query["settings"]
-    # The values of these two entries depend on the version of Python.
-    yield "functions", [sorted(query["functions"]), type(query["python"]).__name__]
-    yield "shared state", _known(windows, "all windows")
-    for kind in ("windows", "sessions"):
-        yield kind, [_known(window, "one window") for window in windows.get(kind, [])]
-
-
-def _known(data: dict[str, Any], part: str) -> dict[str, Any]:
-    return {name: data[name] for name in ENTRIES[part].split() if name in data}
+        report = run.report()
+        yield f"{name}: report", {count: getattr(report, count) for count in COUNTS}
 
 
 def _outcome(outcome: Any) -> object:

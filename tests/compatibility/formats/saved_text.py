@@ -7,7 +7,7 @@ from typing import Any
 
 import flocktime.stream as fs
 from tests.compatibility.formats import saved_run
-from tests.compatibility.programs import Results
+from tests.compatibility.formats.common import Results
 
 #: Without ``text=True``, these strings would be numbers or missing values.
 CODES = ["9", "NA", "1", "010", "1.0", "10", "09", "", "1", "2"]

@@ -8,7 +8,7 @@ from typing import Any
 import flocktime.stream as fs
 from flocktime import Timestamp
 from tests.compatibility.formats import saved_run
-from tests.compatibility.programs import Results, at
+from tests.compatibility.formats.common import Results, at
 
 #: The second, counter and node of the timestamp, the second of arrival, and the value. Records of the same microsecond
 #: arrive in timestamp order, because 0.4.0 returned wrong results otherwise.

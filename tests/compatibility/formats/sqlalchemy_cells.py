@@ -12,8 +12,8 @@ from sqlalchemy.orm import DeclarativeBase
 
 from flocktime.integrations.replication.sqlalchemy import Replicated, apply, changes
 from tests.compatibility.formats import cells, replicas
+from tests.compatibility.formats.common import Results
 from tests.compatibility.formats.sqlalchemy_replica import empty_database, migrate, write_migration
-from tests.compatibility.programs import Results
 
 
 class Base(DeclarativeBase): ...

@@ -19,7 +19,7 @@ from sqlalchemy.orm import DeclarativeBase, Session
 from flocktime.integrations.replication.sqlalchemy import Replicated, apply, changes, cursor
 from flocktime.integrations.sqlalchemy import TimestampType
 from tests.compatibility.formats import replicas
-from tests.compatibility.programs import Results, later_clock, manual_clock
+from tests.compatibility.formats.common import Results, later_clock, manual_clock
 
 MIGRATION = """\
 import sqlalchemy as sa

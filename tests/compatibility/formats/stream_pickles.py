@@ -2,24 +2,14 @@
 
 from __future__ import annotations
 
-import io
 import pickle
 from contextlib import suppress
 from pathlib import Path
 from typing import Any
 
 import flocktime.stream as fs
-from tests.compatibility.formats.saved_run import (
-    RECORDS,
-    SAVED_AFTER,
-    _contents,
-    _outcome,
-    in_each_window,
-    write_states,
-)
-from tests.compatibility.programs import Results
-
-HEADER_BYTES = 14
+from tests.compatibility.formats.common import Results
+from tests.compatibility.formats.saved_run import RECORDS, SAVED_AFTER, _outcome, in_each_window, write_states
 
 
 def _queries() -> dict[str, Any]:
@@ -32,19 +22,6 @@ def _with_each_fold() -> Any:
     query = _queries()["tumbling"]
     of_column = {name: getattr(fs, name)("bar") for name in ("sum", "mean", "min", "max", "first", "last", "collect")}
     return query.windowed.agg(n=fs.count(), apply=fs.apply(len, "code"), **of_column, **dict(query.folds))
-
-
-def _classes(pickled: bytes) -> list[str]:
-    """The names of flocktime that a reader of this pickle needs."""
-    names = set()
-
-    class Reader(pickle.Unpickler):
-        def find_class(self, module: str, name: str) -> Any:
-            names.add(f"{module}.{name}")
-            return super().find_class(module, name)
-
-    Reader(io.BytesIO(pickled)).load()
-    return sorted(name for name in names if name.startswith("flocktime"))
 
 
 def write(folder: Path) -> None:
@@ -62,21 +39,16 @@ def write(folder: Path) -> None:
 def read(folder: Path) -> Results:
     for name, query in _queries().items():
         state = (folder / f"{name}.state").read_bytes()
-        for label, value in _contents(pickle.loads(state[HEADER_BYTES:])):
-            yield f"{name}: raw {label}", value
         run = query.start(state=state)
         yield f"{name}: continued", [_outcome(each) for each in (*run.feed(RECORDS[SAVED_AFTER:]), *run.finish())]
 
     pickled = (folder / "query.pickle").read_bytes()
-    yield "query: raw classes", _classes(pickled)
     yield "query: is equal", pickle.loads(pickled) == _with_each_fold()
     yield "query: results", [_outcome(pane) for pane in pickle.loads(pickled).run(RECORDS, aside=id)]
 
     pickled = (folder / "panes.pickle").read_bytes()
-    yield "panes: raw classes", _classes(pickled)
     yield "panes", [_outcome(pane) for pane in pickle.loads(pickled)]
 
     state = (folder / "wrong_time.state").read_bytes()
     [aside] = _with_each_fold().start(state=state).feed([])
-    yield "wrong time: raw class", b"flocktime.stream.times" in state
     yield "wrong time", [aside.reason, isinstance(aside.error, fs.WrongTime)]

@@ -8,7 +8,7 @@ from pathlib import Path
 from opentelemetry.trace.propagation.tracecontext import TraceContextTextMapPropagator
 
 from flocktime.integrations.opentelemetry import TracestatePropagator
-from tests.compatibility.programs import Results, later_clock, manual_clock
+from tests.compatibility.formats.common import Results, later_clock, manual_clock
 
 
 def write(folder: Path) -> None:

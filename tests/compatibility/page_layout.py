@@ -1,4 +1,4 @@
-"""The shared memory of a host page, as a process of another version writes and reads it.
+"""The shared memory of a host page, as the previous release writes and reads it.
 
 The memory contains readings of this boot's clocks, so it cannot be stored. The positions come from
 ``docs/development/host-page-format.md``.
@@ -14,10 +14,9 @@ from contextlib import contextmanager
 from pathlib import Path
 from tempfile import TemporaryDirectory
 
-from flocktime import Clock, Timestamp
+from flocktime import Clock, Timestamp, TimestampRefused
 from flocktime.testing import SkewedSource
 from tests.campaigns.host_page import records
-from tests.compatibility.programs import Results, attempt
 
 DAY_US = 86_400_000_000
 #: A round is so long that the line cannot become stale on a busy machine.
@@ -59,29 +58,31 @@ def _watch(memory: Path) -> list[str]:
     return [meanings[min(meanings, key=lambda value: abs(value - word))] for word in words]
 
 
-def steering_records() -> Results:
-    published = {
-        "ordinary limit": (FOLLOW, DAY_US),
-        "raised limit": (FOLLOW, DAY_US | RAISES_LIMIT),
-        "beyond a raised limit": (FOLLOW, 1_000_000 | RAISES_LIMIT),
-        "the publisher has left": (FOLLOW | LEFT_A_LINE, DAY_US | RAISES_LIMIT),
-    }
-    for label, (flags, limit) in published.items():
-        with _page() as (clock, _, memory):
-            _publish(memory, flags, limit)
-            ahead = Timestamp(clock.now().physical_us + 600_000_000, node=2)
-            yield label, [clock.page.discipline, isinstance(attempt(clock.update, ahead), Timestamp)]
+def read_steering(flags: int, limit: int) -> tuple[str, bool]:
+    """The discipline of a page with this steering record, and whether its clock accepts a timestamp that is 10 minutes ahead."""
+    with _page() as (clock, _, memory):
+        _publish(memory, flags, limit)
+        try:
+            clock.update(Timestamp(clock.now().physical_us + 600_000_000, node=2))
+        except TimestampRefused:
+            return clock.page.discipline, False
+        return clock.page.discipline, True
 
 
-def watching_the_os_clock() -> Results:
+def watch_after_a_step() -> list[str]:
+    """What a clock writes about the OS clock, after that clock has stepped by a day."""
     with _page() as (clock, source, memory):
         clock.now()
         source.set_wall(DAY_US / 1e6)
         time.sleep(0.15)  # A clock compares its readings at most every 100 ms.
         clock.now()
-        yield "after a step", _watch(memory)
+        return _watch(memory)
+
+
+def watch_with_a_flock() -> list[str]:
+    """What a clock writes about the OS clock, while a flock steers the page."""
     with _page() as (clock, _, memory):
         _publish(memory, FOLLOW, DAY_US)
         time.sleep(0.15)
         clock.now()
-        yield "with a flock", _watch(memory)
+        return _watch(memory)

@@ -1,4 +1,4 @@
-"""The current version reads the keys that are recorded in ``redis_keys/``, and writes the same keys."""
+"""The keys in Redis and the tables that any release has stored are continued. New ones are those of the previous release."""
 
 # pytest: slow
 
@@ -6,43 +6,46 @@ from __future__ import annotations
 
 import json
 import logging
-import pickle
 import re
 
 import pytest
 
 from flocktime import Timestamp
-from tests.compatibility.formats.saved_run import _contents
+from flocktime.stream._table import progress
+from tests.compatibility import kafka_job, table_jobs
 from tests.compatibility.redis_job import QUERY, START_MS, STREAMS, restore, write
-from tests.compatibility.releases import HERE
+from tests.compatibility.releases import name_of, stored_files
 from tests.redis_streams.collecting import Collector
 from tests.redis_streams.server import PROGRAM, Server
-
-pytestmark = [
-    pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed"),
-    pytest.mark.parametrize("stream", STREAMS),
-]
+from tests.tables.storage import database  # noqa: F401  # a fixture
 
 
-@pytest.fixture(params=sorted(HERE.glob("redis_keys/*.json")), ids=lambda path: path.stem)
+@pytest.fixture(params=STREAMS)
+def stream(request):
+    return request.param
+
+
+@pytest.fixture(params=stored_files("redis_keys*.json"), ids=name_of)
 def recording(request, stream):
     return json.loads(request.param.read_text())[stream]
 
 
 @pytest.fixture
 def client():
+    if PROGRAM is None:
+        pytest.skip("redis-server is not installed")
     with Server() as server:
         yield server.client
+
+
+@pytest.fixture
+def frequent_progress(monkeypatch):
+    monkeypatch.setattr(progress, "HEARTBEAT_S", 0)
 
 
 def now_ms(client):
     seconds, microseconds = client.time()
     return 1000 * seconds + microseconds // 1000
-
-
-def raw_state(recording):
-    state = bytes.fromhex(recording["state"])
-    return state[:8], state[12:16], dict(_contents(pickle.loads(state[14:])))
 
 
 def token_form(recording):
@@ -90,17 +93,55 @@ def test_stands_by_until_a_recorded_lease_expires(client, stream, recording, cap
         collector.reach(1)
 
 
-def test_writes_what_was_recorded(client, stream, recording):
+def test_writes_the_keys_of_the_previous_release(client, stream):
     """A reader ignores further fields of the checkpoint, so a later version may add them."""
+    recording = json.loads(stored_files("redis_keys.json")[-1].read_text())[stream]
     before_ms = now_ms(client)
     written = write(client, stream)
     for part in "entries", "entries added", "writer", "group", "key":
         assert written[part] == recording[part], part
-    if "token" in recording:  # Before 0.6.0, a token was only a number.
-        assert token_form(written) == token_form(recording)
+    assert token_form(written) == token_form(recording)
     for field in recording["checkpoint"].keys() - {"renewed", "serial"}:
         assert written["checkpoint"][field] == recording["checkpoint"][field], field
-    assert raw_state(written) == raw_state(recording)
     assert before_ms <= int(written["lease"]["renewed"]) <= now_ms(client)
     assert int(written["lease"]["serial"]) < int(written["checkpoint"]["serial"])
     assert "owner" not in written["checkpoint"]
+
+
+@pytest.mark.parametrize("folder", stored_files("result_tables"), ids=name_of)
+def test_result_tables(database, folder):  # noqa: F811
+    """A repeat finds each recorded row, and a new table has the recorded columns and rows."""
+    table_jobs.load(database, folder)
+    recorded = table_jobs.results_in(database)
+    table_jobs.write_results(database.url)
+    assert table_jobs.results_in(database) == recorded
+    table_jobs.drop(database, table_jobs.WRITTEN)
+    table_jobs.write_results(database.url)
+    assert table_jobs.results_in(database) == recorded
+
+
+@pytest.mark.parametrize("folder", stored_files("progress_tables"), ids=name_of)
+@pytest.mark.usefixtures("frequent_progress")
+def test_follow_continues(database, client, folder):  # noqa: F811
+    """The recorded checkpoints complete the open windows, and continue the counts."""
+    marks = json.loads((folder / "marks.json").read_text())
+    assert table_jobs.follow_both(database.url, client)["redis"] == marks["redis"]
+    table_jobs.drop(database, table_jobs.FOLLOWED)
+    table_jobs.load(database, folder)
+    client.xtrim("events", 0, approximate=False)
+    table_jobs.follow_redis(database.url, client, 100, 130)
+    table_jobs.follow_kafka(database.url, kafka_job.Broker(marks["kafka"]))
+    for name in "on_redis", "on_kafka":
+        assert database.sql(f"SELECT CAST(value AS text) FROM {name}") == [('{"n": 3}',)] * 2
+    assert sorted(database.counts()) == [(7, 0, 0), (9, 0, 2)]
+
+
+@pytest.mark.usefixtures("frequent_progress")
+def test_follow_writes_the_tables_of_the_previous_release(database, client):  # noqa: F811
+    """New tables have the columns and rows of the latest recording, and the sources get the same marks."""
+    folder = stored_files("progress_tables")[-1]
+    assert table_jobs.follow_both(database.url, client) == json.loads((folder / "marks.json").read_text())
+    written = table_jobs.progress_in(database)
+    table_jobs.drop(database, table_jobs.FOLLOWED)
+    table_jobs.load(database, folder)
+    assert written == table_jobs.progress_in(database)

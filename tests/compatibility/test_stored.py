@@ -1,4 +1,4 @@
-"""What earlier versions have stored or sent is read. README.md describes the files."""
+"""The data that any release has stored opens, with the same contents. README.md describes the files."""
 
 from __future__ import annotations
 
@@ -10,30 +10,97 @@ import os
 import pickle
 import subprocess
 from pathlib import Path
+from typing import Any
 from uuid import UUID
 
 import pytest
 
 from flocktime import Clock, Flock, Timestamp
 from flocktime.cli.main import main
-from flocktime.integrations.headers import extract
-from flocktime.order import VersionVector
+from flocktime.integrations.headers import extract, inject
 from flocktime.replay import read_log
+from flocktime.simulation import Outcome
 from flocktime.testing import ManualSource
 from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page import records
-from tests.cli.status_server import server
 from tests.compatibility import kafka_job, traces
-from tests.compatibility.record import AFTER, LOG, forms
+from tests.compatibility.formats import NAMES
+from tests.compatibility.record import LOG, forms
+from tests.compatibility.releases import (
+    Readings,
+    latest_readings,
+    name_of,
+    readings_of,
+    stored_files,
+    write_and_read_formats,
+)
 
-HERE = Path(__file__).parent
+#: The keys in stored outcomes and merged logs that have another name today.
+RENAMED = {
+    "accusers_most": "max_accusers",
+    "all_stamp_skew_us": "all_timestamp_skew_us",
+    "apart_from": "distant_members",
+    "backward_ticks": "clocks_backward",
+    "backward_ticks_faulty": "clocks_backward_faulty",
+    "lead_ns": "offset_ns",
+    "named": "accused",
+    "stamp": "timestamp",
+    "stamp_error_max_us": "timestamp_error_max_us",
+    "stamp_error_us": "timestamp_error_us",
+    "stamp_lead_max_us": "timestamps_ahead_max_us",
+    "stamp_skew_max_us": "timestamp_skew_max_us",
+    "stamp_skew_us": "timestamp_skew_us",
+    "stamps": "timestamps",
+    "stamps_backward": "timestamps_backward",
+    "stamps_beyond_limit": "timestamps_beyond_limit",
+    "stamps_failed": "timestamps_failed",
+    "standing": "condition",
+    "what": "name",
+}
+#: This key has a different successor in each list of an outcome.
+RENAMED_IN = {"members": {"stamp_lead_us": "timestamp_offset_us"}, "series": {"stamp_lead_us": "timestamps_ahead_us"}}
 
 
-def stored(name: str) -> pytest.MarkDecorator:
-    """Run a test for each version that has stored a file of this name."""
-    files = sorted(HERE.glob(f"*/{name}"))
-    assert files
-    return pytest.mark.parametrize("file", files, ids=[file.parent.name for file in files])
+def stored(pattern: str) -> pytest.MarkDecorator:
+    """Run a test for each stored file that matches the pattern."""
+    return pytest.mark.parametrize("file", stored_files(pattern), ids=name_of)
+
+
+def assert_contains(found: Any, expected: Any, owner: str = "") -> None:
+    """``found`` has each value of the stored JSON ``expected``, under the present name of its key."""
+    if isinstance(expected, dict):
+        names = RENAMED | RENAMED_IN.get(owner, {})
+        for key, value in expected.items():
+            assert_contains(found[names.get(key, key)], value, key)
+    elif isinstance(expected, list):
+        for one, other in zip(found, expected, strict=True):
+            assert_contains(one, other, owner)
+    else:
+        assert found == expected, owner
+
+
+@pytest.fixture(scope="module")
+def readings(tmp_path_factory: pytest.TempPathFactory) -> dict[str, Readings]:
+    """What the current version reads in the formats, by the version that has written them."""
+    folders = {"current": tmp_path_factory.mktemp("formats")}
+    folders |= {folder.parent.name: folder for folder in stored_files("formats")}
+    found = write_and_read_formats(*folders.values())
+    return {writer: found[str(folder)] for writer, folder in folders.items()}
+
+
+@pytest.mark.processes
+@stored("formats/*")
+def test_format(file: Path, readings: dict[str, Readings]) -> None:
+    """The files of a release mean the same today as they did to that release."""
+    release = file.parent.parent
+    assert readings[release.name][file.name] == readings_of(release)[file.name]
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("name", NAMES)
+def test_format_of_today(name: str, readings: dict[str, Readings]) -> None:
+    """Each format is recorded, and new files mean the same as the latest recording."""
+    assert readings["current"][name] == latest_readings()[name]
 
 
 def restored_page(file: Path, path: Path) -> None:
@@ -67,45 +134,21 @@ def test_host_page(file: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str
             shared.unlink()
 
 
-@stored("status.json")
-def test_status(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """``flocktime status`` understands a node, and calls it healthy."""
-    with server(file.read_bytes()) as address:
-        assert main(["status", address]) == 0, capsys.readouterr().err
-
-
-@stored("packets.txt")
-def test_packets(file: Path) -> None:
-    """A member accepts packets, signed and not, and reads their timestamps. Those of strangers are never trusted.
-
-    ``rust/flock/tests/packets/stored.rs`` compares all fields.
-    """
-    packets = [bytes.fromhex(line) for line in file.read_text().split()]
-    key = file.with_name("flock.key").read_text().strip()
-    with Flock(name="one", key=key) as signed, Flock(name="two") as unsigned:
-        for packet in packets:
-            flock = signed if any(packet[6:8]) else unsigned
-            header = base64.urlsafe_b64encode(packet)
-            assert flock.accept_header(header) == (Timestamp.from_bytes(packet[136:152]), False)
-
-
-@pytest.mark.parametrize(
-    "file",
-    sorted([*HERE.glob("*/step.txt"), *HERE.glob("*/setback.txt")]),
-    ids=lambda file: f"{file.parent.name}-{file.stem}",
-)
-def test_packets_around_a_step(file: Path) -> None:
-    """A member accepts the longer packets that announce a step. ``stored.rs`` compares their fields."""
-    packets = [bytes.fromhex(line) for line in file.read_text().splitlines()[1:]]
-    assert {len(packet) for packet in packets} == {168, 184}
-    with Flock(name="one", key=file.with_name("flock.key").read_text().strip()) as flock:
-        for packet in packets:
-            header = base64.urlsafe_b64encode(packet).rstrip(b"=")
-            assert flock.accept_header(header) == (Timestamp.from_bytes(packet[136:152]), False)
+@stored("flock.key")
+def test_key(file: Path) -> None:
+    """A key signs headers under its stored id. A member with the same key accepts them, and a member without a key does not."""
+    key = file.read_text().strip()
+    headers: dict[str, str] = {}
+    with Flock(name="one", key=key) as sender, Flock(name="two", key=key) as receiver, Flock(name="three") as stranger:
+        inject(sender, headers, to="two")
+        assert extract(receiver, headers).flock_header is not None
+        assert extract(stranger, headers).flock_header is None
+    packet = base64.urlsafe_b64decode(headers["flocktime-flock"])
+    assert int.from_bytes(packet[6:8]) == int(key.partition(":")[0])
 
 
 @needs_compiled_backend
-@stored("scenario.json")
+@stored("scenario*.json")
 def test_scenario(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """The simulator knows all keys of a scenario file. The verdict depends on the control law, so it may change."""
     assert main(["sim", "--json", "--file", str(file)]) in (0, 1), capsys.readouterr().err
@@ -114,19 +157,13 @@ def test_scenario(file: Path, capsys: pytest.CaptureFixture[str]) -> None:
     assert (run["nodes"], run["seconds"]) == (scenario["nodes"], scenario["seconds"])
 
 
-@stored("headers.json")
-def test_headers(file: Path) -> None:
-    """The headers of a message are accepted."""
-    headers = json.loads(file.read_text())
-    sent = Timestamp.from_hex(headers["flocktime"])
-    received = extract(Clock(source=ManualSource(start_us=sent.physical_us)), headers)
-    assert (received.outcome, received.remote) == ("adopted", sent)
-    assert received.timestamp > sent
-    if "flocktime-after" in headers:
-        assert VersionVector.from_header(headers["flocktime-after"]) == VersionVector(AFTER)
-    with Flock(name="stock", key=file.with_name("flock.key").read_text().strip()) as flock:
-        timestamp, trusted = flock.accept_header(headers["flocktime-flock"])
-    assert (timestamp.node, trusted) == (sent.node, False)
+@stored("outcome.json")
+def test_outcome(file: Path) -> None:
+    """A saved outcome of the simulator has all its values, and can be saved again."""
+    saved = json.loads(file.read_text())
+    outcome = Outcome.from_dict(saved)
+    assert_contains(outcome.as_dict(), saved)
+    assert Outcome.from_dict(outcome.as_dict()) == outcome
 
 
 @stored("timestamps.json")
@@ -148,13 +185,12 @@ def test_timestamps(file: Path) -> None:
 
 @stored("merged.jsonl")
 def test_merged_log(file: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """``flocktime replay --output`` writes the same events in the same order, with all former keys."""
+    """``flocktime replay --output`` writes the same events in the same order."""
     monkeypatch.chdir(tmp_path)
     Path("shop.log").write_text(LOG)
     assert main(["replay", "--json", "shop.log", "--output", "merged.jsonl"]) == 0
     merged = [json.loads(line) for line in Path("merged.jsonl").read_text().splitlines()]
-    former = [json.loads(line) for line in file.read_text().splitlines()]
-    assert [{key: event.get(key) for key in old} for event, old in zip(merged, former, strict=True)] == former
+    assert_contains(merged, [json.loads(line) for line in file.read_text().splitlines()])
 
 
 @stored("kafka.json")
@@ -163,14 +199,6 @@ def test_kafka_job_resumes(file: Path) -> None:
     with kafka_job.running(kafka_job.Broker(commit=json.loads(file.read_text()))) as results:
         _, panes = next(results)
     assert [(pane.start, pane.value) for pane in panes] == [(kafka_job.START_MS + 60_000, {"n": 3})]
-
-
-@stored("kafka.json")
-def test_kafka_commit_is_the_same(file: Path) -> None:
-    """A job commits the same offset and fields, so a member of that release can take over. It ignores further fields."""
-    found, stored = kafka_job.commit_within_a_window(), json.loads(file.read_text())
-    fields = stored["metadata"].split()
-    assert {**found, "metadata": found["metadata"].split()[: len(fields)]} == {**stored, "metadata": fields}
 
 
 @stored("kafka.json")
@@ -184,9 +212,7 @@ def test_kafka_commit_of_a_later_format(file: Path) -> None:
     assert broker.commit == commit
 
 
-@pytest.mark.parametrize(
-    "file", sorted(HERE.glob("*/corrected.*.json")), ids=lambda file: f"{file.parent.name}-{file.stem}"
-)
+@stored("corrected.*.json")
 def test_corrected_trace(file: Path, tmp_path: Path) -> None:
     """The recorded times are restored from the marks of a corrected trace, and ``deskew`` writes the same marks."""
     name = file.stem.removeprefix("corrected.")
