@@ -14,7 +14,7 @@ FOLDERS = ("benches", "docs", "examples", "python", "rust", "tests", "tools")
 #: Folders that a build or an installation adds.
 BUILT = {".venv", "node_modules", "target"}
 #: These name the documents of earlier releases and of another project.
-FOREIGN = {"tests/compatibility/test_examples.py", "python/flocktime/_common/clockbound.py"}
+FOREIGN = {"tests/compatibility/upgrade_steps.py", "python/flocktime/_common/clockbound.py"}
 
 
 def files(*suffixes: str) -> list[Path]:
