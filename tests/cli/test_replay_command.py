@@ -183,7 +183,6 @@ def test_output_is_the_merged_log_in_causal_order(good: Path, timed: Path, bad: 
     output = tmp_path / "merged.jsonl"
     assert run("--json", good, timed, bad, "--output", output) == 2
     rows: list[dict[str, Any]] = [json.loads(line) for line in output.read_text().splitlines()]
-    assert [row.pop("stamp") for row in rows] == [row["timestamp"] for row in rows]  # the former key
     timestamps = [Timestamp.from_str(row.pop("timestamp")) for row in rows]
     assert timestamps == sorted(set(timestamps))
     assert rows == [

@@ -39,7 +39,7 @@ def test_the_list_has_every_scenario(capsys: pytest.CaptureFixture[str], monkeyp
     assert [each["name"] for each in listed] == list(CATALOGUE)
     assert all(each["limits"] and each["description"] for each in listed)
     assert "convergence" in text
-    assert "spread left by a round" in {limit["name"] for each in listed for limit in each["limits"]}
+    assert "convergence factor" in {limit["name"] for each in listed for limit in each["limits"]}
 
 
 @needs_compiled_backend

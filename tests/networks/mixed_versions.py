@@ -1,4 +1,4 @@
-"""Deployments in which some pods run an older version, while all OS clocks are right.
+"""Deployments in which some pods run the previous release, while all OS clocks are right.
 
 These tests need a second interpreter, so they run only if you name this file. Each takes about three minutes::
 
@@ -11,7 +11,7 @@ from contextlib import closing
 
 import pytest
 
-from tests.networks.deployment import BURST_PPM, BURST_S, Deployment
+from tests.networks.deployment import BURST_S, Deployment
 
 WATCH_S = 60
 
@@ -23,7 +23,7 @@ def pythons():
 
 @pytest.mark.parametrize(("first", "later"), [("new", "old"), ("old", "new")])
 def test_a_scale_out(network, tmp_path, pythons, first, later):
-    """A new lone pod passes on none of its drift. An old lone pod passes on no more than its drift."""
+    """A lone pod passes on none of its drift to pods of the other version."""
     with closing(Deployment(network, tmp_path)) as deployment:
         deployment.add(pythons[first], ppm=150, burst_s=BURST_S)
         deployment.finish("alone", after_s=BURST_S + 3)
@@ -32,8 +32,7 @@ def test_a_scale_out(network, tmp_path, pythons, first, later):
         deployment.finish("scale-out", after_s=WATCH_S)
         deployment.roll(pythons[later])
         deployment.finish("rolling update", after_s=WATCH_S)
-    inherited_ms = BURST_PPM * BURST_S / 1000 if first == "old" else 0
-    assert max(deployment.worst_ms.values()) <= 10 + inherited_ms
+    assert max(deployment.worst_ms.values()) <= 10
 
 
 def test_an_upgrade_and_a_downgrade(network, tmp_path, pythons):

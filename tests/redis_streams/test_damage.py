@@ -1,6 +1,5 @@
 """A damaged checkpoint, in Redis or in the table of ``follow``. Each test also follows the error's remedy."""
 
-import copy
 import shlex
 from types import SimpleNamespace
 
@@ -27,22 +26,22 @@ def checkpoint(client):
 
 
 @pytest.mark.parametrize(
-    ("fields", "place", "former"),
+    ("fields", "place"),
     [
-        ({"version": "x"}, "field version", ValueError),
-        ({"clock": None}, "field clock", TypeError),
-        ({"partial_until": "-1"}, "field partial_until", ValueError),
-        ({"cursor": None}, "field cursor", AttributeError),
-        ({"state": None}, "the state", TypeError),
-        ({"cursor": "x"}, "field cursor", redis.ResponseError),
-        ({"position": "x"}, "field position", redis.ResponseError),
-        ({"position": "-2"}, "field position", redis.ResponseError),
-        ({"owner": "other", "renewed": "x"}, "field renewed", redis.ResponseError),
-        ({"owner": "other", "lease": "x"}, "field lease", redis.ResponseError),
+        ({"version": "x"}, "field version"),
+        ({"clock": None}, "field clock"),
+        ({"partial_until": "-1"}, "field partial_until"),
+        ({"cursor": None}, "field cursor"),
+        ({"state": None}, "the state"),
+        ({"cursor": "x"}, "field cursor"),
+        ({"position": "x"}, "field position"),
+        ({"position": "-2"}, "field position"),
+        ({"owner": "other", "renewed": "x"}, "field renewed"),
+        ({"owner": "other", "lease": "x"}, "field lease"),
     ],
 )
-def test_a_damaged_checkpoint_stays_and_deleting_it_repairs_the_query(client, fields, place, former):
-    """The class that 0.12.0 raised still catches the error."""
+def test_a_damaged_checkpoint_stays_and_deleting_it_repairs_the_query(client, fields, place):
+    """A handler for errors of Redis does not catch the error."""
     list(source(client, fill(client, 2, start=PAST)))
     for name, value in fields.items():
         if value is None:
@@ -52,10 +51,9 @@ def test_a_damaged_checkpoint_stays_and_deleting_it_repairs_the_query(client, fi
     last_id = fill(client, 1)
     before = checkpoint(client)
 
-    with pytest.raises(former, match=f"is damaged: .*{place}") as raised:
+    with pytest.raises(fs.InvalidState, match=f"is damaged: .*{place}") as raised:
         list(source(client, last_id))
-    assert isinstance(raised.value, fs.InvalidState)
-    assert isinstance(copy.copy(raised.value), former)
+    assert not isinstance(raised.value, redis.RedisError)
     assert checkpoint(client) == before
 
     client.execute_command(*shlex.split(str(raised.value).partition("run: redis-cli ")[2]))

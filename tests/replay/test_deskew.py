@@ -17,7 +17,8 @@ import pytest
 from flocktime.cli.main import _parser
 from flocktime.replay import read_log
 from flocktime.replay._skew.evidence import Evidence, Process
-from flocktime.replay._skew.offsets import Offsets, Segment
+from flocktime.replay._skew.fits import Segment
+from flocktime.replay._skew.offsets import Offsets
 from flocktime.replay.deskew import Correction
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats.json_documents import DECODER

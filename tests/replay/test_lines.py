@@ -19,8 +19,9 @@ from flocktime.cli.main import _parser
 from flocktime.cli.replay import command as replay_command
 from flocktime.cli.tail import command as tail
 from flocktime.replay import Limits, Recording, ReplayResult, _reading, read_log, read_logs, replay
+from flocktime.replay._skew.fits import Segment
 from flocktime.replay._skew.messages import Messages
-from flocktime.replay._skew.offsets import Offsets, Segment
+from flocktime.replay._skew.offsets import Offsets
 from flocktime.replay._summary import Summary, summarise, summary_of
 from flocktime.replay._tail.calls import calls_by_request, calls_in_lines
 from flocktime.replay._tail.cost import Costs, costs
@@ -296,7 +297,7 @@ def test_commands_read_lines_without_limits(
     assert json.loads(printed(replay_command, "--json")) == usual[2]
     monkeypatch.setattr(replay_command, "Limits", lambda: Limits(max_events=3))
     ((found,), (expected,)) = (each["files"] for each in (json.loads(printed(replay_command, "--json")), usual[2]))
-    assert found == expected | {"by_timestamp": None, "before": found["before"], "after": None}
+    assert found == expected | {"by_timestamp": None}
     for command in (replay_command, tail):
         monkeypatch.undo()
         assert run(command, "--max-events", 3, path) == 2

@@ -10,8 +10,8 @@ from random import Random
 import pytest
 
 from flocktime.replay._skew.evidence import Evidence, Process
-from flocktime.replay._skew.fits import is_probable
-from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment, solve
+from flocktime.replay._skew.fits import FOREVER, Segment, is_probable
+from flocktime.replay._skew.offsets import Offsets, solve
 
 from .systems import HOSTS, MS, SECOND, Clock, System
 

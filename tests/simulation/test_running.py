@@ -105,11 +105,11 @@ def test_the_scenario_of_the_documentation() -> None:
     assert simulate({**scenario, "nodes": 4}, 1).seconds == scenario["seconds"]
 
 
-@pytest.mark.filterwarnings("error")
-@pytest.mark.parametrize("name", ["few contacts", "contacts", '"contacts": 3'])
-def test_a_name_is_not_a_former_field(name: str) -> None:
-    """Only a key causes the warning."""
-    assert simulate({**small(), "name": name}, 1).members
+def test_a_stored_scenario_loses_its_retired_fields(tmp_path: Path) -> None:
+    """They had no effect. The same words stay where they are values."""
+    path = tmp_path / "scenario.json"
+    path.write_text(json.dumps({**small(), "name": "contacts", "gossip": {"contacts": 3}}))
+    assert read_scenario(path) == {**small(), "name": "contacts", "gossip": {}}
 
 
 def test_an_empty_outcome_raises_the_documented_error() -> None:

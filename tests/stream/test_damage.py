@@ -1,7 +1,6 @@
 """Damaged metadata, progress and timestamps on the fake Kafka cluster. Each test also follows the error's remedy."""
 
 import ast
-import json
 import pickle
 import re
 
@@ -22,28 +21,28 @@ def everything(collector):
 
 @both_sinks
 @pytest.mark.parametrize(
-    ("fields", "former"),
+    "fields",
     [
-        ("", IndexError),
-        ("first", IndexError),
-        ("first 1 x", ValueError),
-        (f"first {10**400}", OverflowError),
-        (f"first {1000 * START_MS}", ValueError),
-        (f"first 1 1 {2**63} 1", OverflowError),
-        (f"first 0 0 0 -1 0 -1 0 {1000 * START_MS}", ValueError),
+        "",
+        "first",
+        "first 1 x",
+        f"first {10**400}",
+        f"first {1000 * START_MS}",
+        f"first 1 1 {2**63} 1",
+        f"first 0 0 0 -1 0 -1 0 {1000 * START_MS}",
     ],
 )
-def test_damaged_metadata_changes_nothing_and_a_reset_repairs_it(cluster, collector, sink, fields, former):
-    """The class that 0.12.0 raised still catches the error."""
+def test_damaged_metadata_changes_nothing_and_a_reset_repairs_it(cluster, collector, sink, fields):
+    """The error is an ``InvalidState``, which a task queue can pickle."""
     send(cluster, [1, 2, 70])
     collector.run(DATED, sink)
     cluster.commits[0] = 3, f"flocktime/1 {fields}"
     send(cluster, [71, 130])
     before = everything(collector)
 
-    with pytest.raises(former, match=r"^the commit of the group 'group' for topic\[0\] is damaged") as raised:
+    with pytest.raises(fs.InvalidState, match=r"^the commit of the group 'group' for topic\[0\] is damaged") as raised:
         collector.run(DATED, sink)
-    assert isinstance(raised.value, fs.InvalidState)
+    assert not isinstance(raised.value, LookupError | TypeError | AttributeError)
     assert str(pickle.loads(pickle.dumps(raised.value))) == str(raised.value)
     assert everything(collector) == before
 
@@ -54,17 +53,17 @@ def test_damaged_metadata_changes_nothing_and_a_reset_repairs_it(cluster, collec
 
 
 @pytest.mark.parametrize(
-    ("change", "place", "former"),
+    ("change", "place"),
     [
-        ("progress SET details = '{'", "column details", json.JSONDecodeError),
-        ("progress SET details = json_set(details, '$.clock_ms', 'x')", "field clock_ms", TypeError),
-        ("checkpoints SET position = '{}'", "field counts", KeyError),
-        ("checkpoints SET position = json_set(position, '$.counts.late', 'x')", "field late", TypeError),
-        ("checkpoints SET position = json_remove(position, '$.source.offset')", "field offset", KeyError),
-        ("checkpoints SET position = json_set(position, '$.source.metadata', 1)", "field metadata", AttributeError),
+        ("progress SET details = '{'", "column details"),
+        ("progress SET details = json_set(details, '$.clock_ms', 'x')", "field clock_ms"),
+        ("checkpoints SET position = '{}'", "field counts"),
+        ("checkpoints SET position = json_set(position, '$.counts.late', 'x')", "field late"),
+        ("checkpoints SET position = json_remove(position, '$.source.offset')", "field offset"),
+        ("checkpoints SET position = json_set(position, '$.source.metadata', 1)", "field metadata"),
     ],
 )
-def test_damaged_rows_change_nothing_and_deleting_them_repairs_the_table(cluster, collector, change, place, former):
+def test_damaged_rows_change_nothing_and_deleting_them_repairs_the_table(cluster, collector, change, place):
     """Even the fencing token stays as it was."""
     send(cluster, [1, 2, 70])
     collector.run()
@@ -72,7 +71,7 @@ def test_damaged_rows_change_nothing_and_deleting_them_repairs_the_table(cluster
     send(cluster, [71, 130])
     before = everything(collector)
 
-    with pytest.raises(former, match=f"table results is damaged in partition 0: the {place}") as raised:
+    with pytest.raises(fs.InvalidState, match=f"table results is damaged in partition 0: the {place}") as raised:
         collector.run()
     assert everything(collector) == before
 
@@ -97,13 +96,13 @@ def test_additions_of_a_later_version_and_foreign_metadata_are_no_damage(cluster
     assert collector.counts() == [2, 1]
 
 
-@pytest.mark.parametrize(("query", "kind"), [(DATED, ValueError), (DAYS, OverflowError)])
-def test_a_timestamp_in_microseconds_raises_an_error_with_a_working_remedy(cluster, collector, query, kind):
+@pytest.mark.parametrize("query", [DATED, DAYS])
+def test_a_timestamp_in_microseconds_raises_an_error_with_a_working_remedy(cluster, collector, query):
     """No date can represent that timestamp."""
     cluster.send(1)
     cluster.logs[0].append(item(0, 1, 1000 * START_MS, b"{}"))
     cluster.send(2)
-    with pytest.raises(kind, match="offset 1 of partition 0 has the timestamp") as raised:
+    with pytest.raises(ValueError, match="offset 1 of partition 0 has the timestamp") as raised:
         collector.run(query)
     entries = ast.literal_eval(re.search(r"max_timestamps=(\[.*\])", str(raised.value))[1])
     collector.run(query, max_timestamps=entries)

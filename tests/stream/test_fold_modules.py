@@ -6,8 +6,8 @@ from flocktime.stream.folds import ColumnFold
 
 #: Released pickles contain these modules instead of ``flocktime.stream.folds``.
 RELEASED = {
-    "_Distinct": "flocktime.stream._holistic",
-    "_Quantile": "flocktime.stream._holistic",
+    "_Distinct": "flocktime.stream.folds._holistic",
+    "_Quantile": "flocktime.stream.folds._holistic",
     "_TextDistinct": "flocktime.stream.folds._holistic",
 }
 #: No query contains an instance of these classes.

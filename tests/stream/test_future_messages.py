@@ -118,10 +118,11 @@ def test_the_first_message_is_from_the_future(is_whole: bool) -> None:
     assert counts(one.feed([reading(1, 1), reading(2, 12), reading(3, 25)]))[10] == 1
 
 
-def test_commits_without_limits_keep_their_format() -> None:
-    """The checksum is a further number at the end, which earlier releases ignore."""
-    assert str(OffsetMetadata.parse("flocktime/1 id 1 2 3 4", "")) == "flocktime/1 id 1 2 3 4"
-    assert str(OffsetMetadata.parse("flocktime/1 id 1", "")) == "flocktime/1 id 1"
+def test_short_metadata_keeps_its_meaning() -> None:
+    """``Table.follow`` copies stored metadata of any length to its database."""
+    for stored in ("flocktime/1 id 1", "flocktime/1 id 1 2 3 4", "flocktime/1 id 1 2 3 4 5 6 7 8"):
+        metadata = OffsetMetadata.parse(stored, "")
+        assert OffsetMetadata.parse(str(metadata), "") == metadata
     assert OffsetMetadata.parse("flocktime/1 id 1 2 3 4 5 6", "") == OffsetMetadata("id", 1, 2, 3, 4, 5)
 
 

@@ -121,12 +121,10 @@ def test_random_deployments(rng: Random, campaign: bool, changes_window: bool, h
             assert changes_window or inside - pane.value["offsets"] <= reported
 
 
-@pytest.mark.parametrize("fields", [6, None], ids=["metadata of 0.2.0", "current metadata"])
-def test_a_shorter_delay_emits_the_open_windows_once(fields: int | None) -> None:
+def test_a_shorter_delay_emits_the_open_windows_once() -> None:
     """It needs no new message, and the next restart repeats nothing."""
     job = Job(punctual(range(0, 1220, 10)))
     job.deploy(Timing(delay=600).query())
-    job.keep_metadata(fields)
     job.deploy(Timing().query())
     assert (job.counted(), job.asides) == (set(range(120)), [])
     assert job.deploy(Timing().query()) == []
@@ -140,20 +138,11 @@ def test_a_shorter_delay_leaves_finished_windows_alone() -> None:
     assert (job.counted(), job.asides) == ({0, 1}, [])
 
 
-@pytest.mark.parametrize(
-    ("old", "fields"),
-    [
-        (Timing(30, 10, 40), None),
-        (Timing(30, 10, 40), 6),
-        (Timing(10, 10, 40, lead=60), 6),
-        (Timing(10, 10, 40, 30), None),
-    ],
-)
-def test_closed_windows_keep_their_records(old: Timing, fields: int | None) -> None:
+@pytest.mark.parametrize("old", [Timing(30, 10, 40), Timing(10, 10, 40, lead=60), Timing(10, 10, 40, 30)])
+def test_closed_windows_keep_their_records(old: Timing) -> None:
     """A shorter delay shrinks no row, even if the row overlaps an open window or still accepted corrections."""
     job = Job([*((second, second - lag) for second in range(0, 300, 4) for lag in (0, 25)), (9000, 9000)])
     closed = job.deploy(old.query(), 140)
-    job.keep_metadata(fields)
     job.deploy(old._replace(delay=1, lateness=0).query())
     assert [job.table[pane.start,].value for pane in closed] == [pane.value for pane in closed]
     assert job.counted() | {aside.position for aside in job.asides} == set(range(150))
@@ -172,13 +161,12 @@ def test_an_early_trigger_does_not_hide_the_close() -> None:
     assert [pane.kind for pane in panes] == ["on-time"]
 
 
-@pytest.mark.parametrize("new", [Timing(10, 10, lead=40), Timing(10, 10, lead=200), Timing(10, 10, lateness=200)])
-def test_a_change_during_an_upgrade_loses_nothing(new: Timing) -> None:
-    """A commit without a checksum is handed over, whether the new query needs more or fewer messages."""
+def test_an_offset_without_a_checksum_resumes_the_same_query() -> None:
+    """The windows that were open at the commit keep their records."""
     job = Job([*punctual(range(0, 400, 2)), (9000, 9000)])
     job.deploy(Timing(10, 10, 60).query(), 190)
     job.keep_metadata(6)
-    job.deploy(new.query())
+    job.deploy(Timing(10, 10, 60).query())
     assert (job.counted(), job.asides) == (set(range(200)), [])
 
 

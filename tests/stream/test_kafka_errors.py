@@ -132,16 +132,15 @@ def test_an_offset_of_a_pre_release_continues(cluster, collector, caplog):
     assert "have changed since" not in caplog.text
 
 
-@pytest.mark.parametrize(("max_delay", "has_changed"), [(0, False), (2, True)])
-def test_an_old_offset_shows_a_change_only_with_a_delay(cluster, collector, max_delay, has_changed, caplog):
-    """Without a delay, the bound that version 0.2.0 estimated after a reset can equal the timestamp of a skipped message."""
-    query = fs.Stream(time="at", unit="ms", max_delay=max_delay, max_lead=1).window(fs.Tumbling(60)).agg(n=fs.count())
+def test_an_offset_without_a_checksum_of_the_query_warns(cluster, collector, caplog):
+    """Such metadata, as version 0.2.0 has committed it, cannot show whether the query has changed."""
+    query = fs.Stream(time="at", unit="ms", max_delay=2, max_lead=1).window(fs.Tumbling(60)).agg(n=fs.count())
     send(cluster, [69.999, 70, 80])
     clock = START_MS + 80_000
     cluster.commits = {0: (3, f"flocktime/1 first {clock} {clock} 1 {START_MS + 69_999}")}
     collector.run(query, "write", aside=id)
-    assert ("have changed since" in caplog.text) == has_changed
-    assert ("which did not record the query" in caplog.text) != has_changed
+    assert "have changed since" not in caplog.text
+    assert "which did not record the query" in caplog.text
 
 
 # Deleted and replaced messages.

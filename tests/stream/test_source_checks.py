@@ -100,11 +100,12 @@ def test_given_timestamps_are_refused_until_the_buffer_is_finished(max_delay):
     assert list(STAMPED.run(buffer)) == []
 
 
-def test_a_buffer_with_max_delay_and_the_node_id_zero_is_still_accepted():
-    """Programs of 0.4.0 could use it."""
+def test_a_buffer_with_max_delay_is_refused_with_any_node_id():
+    """The node id 0 is no exception."""
     with EventBuffer(9, clock=Clock(node=0), max_delay=1) as buffer:
         buffer.push("event")
-    assert total(STAMPED.run(buffer)) == 1
+    with pytest.raises(ValueError, match="a buffer with given timestamps"):
+        total(STAMPED.run(buffer))
 
 
 def test_the_error_for_an_async_generator_names_the_async_calls():
@@ -120,11 +121,10 @@ def test_the_error_for_an_async_generator_names_the_async_calls():
         assert total(call(Both(RECORDS))) == 2
 
 
-@pytest.mark.parametrize("finish", [True, False])
-def test_a_finished_run_warns_about_further_records(finish, caplog):
-    """``panes_async`` accepts them, but they cannot join the closed windows."""
+def test_only_an_unfinished_run_accepts_further_records():
+    """They could not join the closed windows, so ``panes_async`` raises, as ``panes`` does."""
     run = counts().start()
-    asyncio.run(total_async(run.panes_async(subscription(), finish=finish)))
-    assert not caplog.messages
+    asyncio.run(total_async(run.panes_async(subscription(), finish=False)))
     asyncio.run(total_async(run.panes_async(subscription())))
-    assert caplog.text.count("pass finish=False") == (1 if finish else 0)
+    with pytest.raises(ValueError, match="the run is finished.*pass finish=False"):
+        asyncio.run(total_async(run.panes_async(subscription())))

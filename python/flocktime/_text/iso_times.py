@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from datetime import datetime
 
-__all__ = ["iso_time"]
-
 
 def iso_time(text: str) -> datetime:
     """Like ``datetime.fromisoformat``, but without two of its mistakes.

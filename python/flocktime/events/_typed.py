@@ -7,8 +7,6 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from flocktime._backend import EventBuffer as BackendBuffer
 
-__all__ = ["Event", "TypedBuffer"]
-
 if TYPE_CHECKING:
     from datetime import timedelta
 

@@ -23,8 +23,6 @@ from flocktime.flock.arguments import peer_names
 from flocktime.flock.problems import problems, suspects_text
 from flocktime.flock.status import FlockState, FlockStatus, StateChange, Suspect
 
-__all__ = ["PeerLookup", "ReadyWait", "StateCallbacks", "run_in_own_thread"]
-
 _Entry = tuple[int, FlockState, list[tuple[str, int, float | None, float | None]]]
 
 #: How long ``close`` waits for a user's code that is still running.

@@ -11,7 +11,6 @@ from flocktime.order.version_vector import MAX_POSITION, VersionVector
 if TYPE_CHECKING:
     from flocktime.order.held import Held
 
-__all__ = ["NOTHING", "Delivery", "Log"]
 
 NOTHING: Final = VersionVector()
 #: The number of gaps (ranges of skipped positions) that a log keeps when it forgets its oldest gaps to save memory. That happens

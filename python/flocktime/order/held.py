@@ -9,8 +9,6 @@ from typing import Final
 from flocktime.order.delivery import Delivery
 from flocktime.order.version_vector import log_of
 
-__all__ = ["Held", "Waits"]
-
 #: The minimum number of heap entries that are added between two sweeps. A sweep removes stale entries, such as the entries of
 #: released messages.
 SWEEP: Final = 1_000
@@ -38,7 +36,7 @@ class Held:
 
     __slots__ = ("applied", "blocker", "delivery", "dependency", "due", "since", "size", "unmet")
 
-    def __init__(self, delivery: Delivery, size: int, unmet: Iterable[tuple[str, int]] = ()) -> None:
+    def __init__(self, delivery: Delivery, size: int, unmet: Iterable[tuple[str, int]]) -> None:
         self.delivery: Delivery | None = delivery
         self.unmet = [*unmet]
         # A message waits for one dependency at a time. Otherwise, 64 dependencies would put it into 64 heaps of ``Waits``.

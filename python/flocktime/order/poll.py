@@ -10,8 +10,6 @@ from collections.abc import Callable, Iterable
 from math import inf
 from typing import Final
 
-__all__ = ["LONGEST_S", "PATIENCE_S", "SHORTEST_S", "Poll"]
-
 #: The shortest and the longest pause between two polls.
 #: A fixed pause would either add latency to short waits, or put load on the database during long waits.
 SHORTEST_S: Final = 0.001

@@ -22,8 +22,6 @@ from flocktime.events.waiting import Deadline, take
 from flocktime.order.poll import PATIENCE_S, Poll
 from flocktime.order.version_vector import VersionVector, check_name, check_position, covers, log_of
 
-__all__ = ["BufferProgress", "NotApplied", "Progress"]
-
 Waker = Callable[[], object]
 
 #: ``_limit_memory`` starts to forget lanes only once this many positions are stored.

@@ -6,7 +6,8 @@ from collections.abc import Sequence
 
 from flocktime.replay._skew.clocks import clocks_of
 from flocktime.replay._skew.evidence import Evidence
-from flocktime.replay._skew.offsets import FOREVER, Offsets, Segment
+from flocktime.replay._skew.fits import FOREVER, Segment
+from flocktime.replay._skew.offsets import Offsets
 
 
 def report_of(offsets: Offsets, evidence: Evidence, moved: int) -> list[str]:

@@ -41,6 +41,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final, TypeAlias
 
 from flocktime._backend import write_moved
+from flocktime._text.quoting import printable
 from flocktime.replay._deskew_report import report_of
 from flocktime.replay._one_trace import OneTrace
 from flocktime.replay._origins import Origin
@@ -58,7 +59,7 @@ from flocktime.replay.formats.json_documents import _refusing_deep_nesting, adde
 from flocktime.replay.formats.json_spans import Place, places
 from flocktime.replay.formats.span_fields import Fields, SpanReader, restore_ends
 from flocktime.replay.formats.text import FilePath, OnRead, contents, encoding, files_of
-from flocktime.replay.recording import Limits, LogError, printable
+from flocktime.replay.recording import Limits, LogError
 from flocktime.replay.spans import Span, _named_processes, record
 
 __all__ = ["Correction", "OneTrace", "Output", "find_correction"]

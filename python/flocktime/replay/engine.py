@@ -9,12 +9,11 @@ from heapq import heappop, heappush
 from typing import Protocol
 
 from flocktime._backend import Clock, ManualSource, Timestamp
+from flocktime._text.quoting import quoted
 from flocktime.replay._skew.suspects import Diagnosis, diagnose
 from flocktime.replay.judgement import Verdict, judge_timestamps, judge_wall_times
-from flocktime.replay.recording import Event, LogError, Recording, quoted
+from flocktime.replay.recording import Event, LogError, Recording
 from flocktime.replay.spans import on_cycles
-
-__all__ = ["ClockFactory", "ReplayClock", "ReplayResult", "causal_order", "replay", "unlimited_clock"]
 
 
 class ReplayClock(Protocol):

@@ -11,8 +11,6 @@ from dataclasses import dataclass, field
 from flocktime._backend import Timestamp
 from flocktime.replay.recording import Edge
 
-__all__ = ["Verdict", "judge_timestamps", "judge_wall_times", "resolution_us"]
-
 
 @dataclass(slots=True, repr=False)
 class Verdict:

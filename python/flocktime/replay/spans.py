@@ -28,18 +28,6 @@ from flocktime.replay._sessions import Sessions, origin_among
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay.recording import Edge, EdgeKind, Event, Recording
 
-__all__ = [
-    "Note",
-    "Span",
-    "clock_at",
-    "distinct_reports",
-    "is_receiving",
-    "on_cycles",
-    "process_names",
-    "record",
-    "record_with_counts",
-]
-
 #: The labels of a span's start and end, by its kind.
 _LABELS: Final = {
     "CLIENT": ("sends request", "receives response"),

@@ -35,8 +35,6 @@ from flocktime.simulation.limits import (
 from flocktime.simulation.running import ScenarioError
 from flocktime.simulation.scenario import Limit, Scenario
 
-__all__ = ["CATALOGUE", "custom_scenario", "find_scenario"]
-
 #: All built-in scenarios, by name.
 CATALOGUE: Final[dict[str, Scenario]] = {}
 
@@ -100,11 +98,12 @@ _NEAR = {"offset_sd_ms": 0.005}
 _GATE_OPEN = {"slew_joined": 0.05, "gate_min_ns": 5e8, "gate_max_ns": 5e8, "jump_joining_ns": 1e9}
 
 for _peers in (1, 2, 4, 8, 16, 32):
+    _noun = "peer" if _peers == 1 else "peers"
     _add(
         "contraction",
         f"contraction-{_peers}",
-        f"the correction step alone, {_peers} random peers per round",
-        Limit("spread left by a round", "", spread_left(1, 21), expected=contraction_of_random_peers(_peers)),
+        f"the correction step alone, {_peers} random {_noun} per round",
+        Limit("convergence factor", "", spread_left(1, 21), expected=contraction_of_random_peers(_peers)),
         nodes=2000,
         seconds=21,
         everywhere=(),
@@ -117,7 +116,7 @@ for _strides in ((1, 15), (1, 3, 28), (8, 15, 21, 22)):
         "contraction",
         f"overlay-{2 * len(_strides)}",
         f"the correction step alone, on a ring with peers at distances {', '.join(map(str, _strides))}",
-        Limit("spread left by a round", "", spread_left(200, 240), expected=_expected, tolerance=1e-4),
+        Limit("convergence factor", "", spread_left(200, 240), expected=_expected, tolerance=1e-4),
         seconds=320,
         everywhere=(),
         clocks=_NEAR,
@@ -128,7 +127,7 @@ for _name, _view in (("contraction-machine", 16), ("contraction-machine-4", 4)):
         "contraction",
         _name,
         f"the full protocol without an outlier threshold, {_view} partners each",
-        Limit("spread left by a round", "", spread_left(6, 16)),
+        Limit("convergence factor", "", spread_left(6, 16)),
         seconds=40,
         everywhere=(),
         boot_within_s=0.01,

@@ -10,31 +10,6 @@ from typing import Final
 from flocktime.simulation.outcome import MemberOutcome, Sample
 from flocktime.simulation.scenario import Limit, Measure, Run
 
-__all__ = [
-    "EVERYWHERE",
-    "SAFETY",
-    "SKEW",
-    "contraction_of_random_peers",
-    "contraction_of_ring",
-    "count",
-    "gap_below",
-    "gap_us",
-    "members_with",
-    "number",
-    "rate_outside_ppm",
-    "ratio",
-    "settled_after",
-    "skew",
-    "spread_left",
-    "synchronised_within",
-    "timestamp_error_over_skew",
-    "timestamps_ahead_ms",
-    "timestamps_moved_us",
-    "unaware",
-    "undetected",
-    "utc_error_ms",
-]
-
 
 def number(path: str, scale: float = 1.0) -> Measure:
     """A field of the outcome, for example ``"summary.skew_max_ns"``, divided by ``scale``."""

@@ -11,8 +11,6 @@ from typing import Any, Final, Literal
 from flocktime.simulation.outcome import Outcome
 from flocktime.simulation.running import Progress, ScenarioError, simulate
 
-__all__ = ["MIN_SEEDS_FOR_MEDIAN", "Limit", "Measure", "Run", "Scenario", "Verdict", "median_interval"]
-
 #: With fewer seeds, chance would decide about a median.
 MIN_SEEDS_FOR_MEDIAN: Final = 8
 #: Of the interval of a median. The catalogue has many intervals: of twenty at 95 %, one would miss by chance.

@@ -7,8 +7,6 @@ from dataclasses import dataclass
 from flocktime._common.arguments import integer
 from flocktime.stream.times import Duration, duration
 
-__all__ = ["Count", "Every"]
-
 
 @dataclass(frozen=True, slots=True)
 class Count:

@@ -9,8 +9,6 @@ from typing import Any, Final
 from flocktime._common.errors import short_repr
 from flocktime.stream.times import LONGEST, Duration, duration, microseconds
 
-__all__ = ["Session", "Sliding", "Tumbling"]
-
 #: The maximum number of sliding windows that a record can belong to.
 MOST: Final = 10_000
 SHORTEST: Final = 1e-6

@@ -9,8 +9,6 @@ from typing import Final, Literal
 from flocktime._common.errors import clean
 from flocktime.flock.status import FlockStatus
 
-__all__ = ["ClockRow", "ClockState", "clock_rows", "duration", "lacks_votes"]
-
 ClockState = Literal["wrong", "differs", "agrees", "no vote", "silent"]
 _SPACE: Final = "\N{NO-BREAK SPACE}"
 _UNITS: Final = ((31_557_600e6, "year"), (86_400e6, "day"), (3600e6, "h"), (60e6, "min"), (1e6, "s"), (1e3, "ms"))

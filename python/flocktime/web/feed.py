@@ -39,8 +39,6 @@ from flocktime.web._positions import (
 )
 from flocktime.web.messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
 
-__all__ = ["EventFeed"]
-
 #: How many bytes a reader is sent at once, unless one event has more. Middleware may hold so much if the reader stops.
 CHUNK: Final = 1 << 12
 #: After so many seconds without an event, a reader gets the watermark, which also shows that the connection works.

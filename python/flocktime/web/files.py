@@ -10,8 +10,6 @@ from ipaddress import ip_address
 from pathlib import PurePath
 from typing import Final
 
-__all__ = ["PLAIN", "Response", "is_loopback", "refusal", "refuse", "static_file"]
-
 PLAIN: Final = "text/plain; charset=utf-8"
 _TYPES: Final = {
     ".css": "text/css; charset=utf-8",

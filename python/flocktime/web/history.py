@@ -18,8 +18,6 @@ from flocktime.web.clocks import ClockRow, clock_rows, duration
 from flocktime.web.files import Response, refuse
 from flocktime.web.verdict import ENDED, judge
 
-__all__ = ["History"]
-
 _EVERY_S: Final = 1.0
 _SAMPLES: Final = 900
 #: The page shows so many clocks, the wrong ones first.

@@ -17,8 +17,6 @@ Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
-__all__ = ["LivePage"]
-
 
 class LivePage:
     """An ASGI application that serves the live page of ``flocktime node --status``, together with your service's events.

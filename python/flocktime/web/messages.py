@@ -9,8 +9,6 @@ from typing import Any, Final
 
 from flocktime.stream.outcomes import Aside, Pane
 
-__all__ = ["COMMENT", "MAX_DATA", "OPENING", "RECONNECT", "WATERMARK", "content", "gap", "id_of", "message"]
-
 #: The longest JSON text of an event, in bytes.
 MAX_DATA: Final = 1 << 16
 #: The content of a message that says: all later events have greater ids.

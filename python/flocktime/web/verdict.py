@@ -12,8 +12,6 @@ from flocktime.flock.problems import distance_text, is_stuck, problems, split_re
 from flocktime.flock.status import FlockStatus
 from flocktime.web.clocks import ClockRow, duration, lacks_votes
 
-__all__ = ["ENDED", "Verdict", "judge"]
-
 #: The states of a member that will not continue.
 ENDED: Final = ("stopped", "detached", "failed")
 _MAX_NAMES: Final = 3

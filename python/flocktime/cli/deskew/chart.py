@@ -15,12 +15,12 @@ import matplotlib as mpl
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
+from flocktime._text.quoting import printable
 from flocktime.cli.sim.plot import STYLE
 from flocktime.replay._skew.clocks import clocks_of
 from flocktime.replay._skew.messages import NO_RESPONSE
 from flocktime.replay._skew.order import shift_ns
 from flocktime.replay.deskew import Correction
-from flocktime.replay.recording import printable
 
 #: More would not be seen at a glance.
 MAX_PAIRS: Final = 12

@@ -12,6 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
+from flocktime._text.quoting import printable
 from flocktime.cli._shared.console import CommandError, check_writable, picture, require
 from flocktime.cli._shared.trace_options import (
     FILE_FAILED,
@@ -27,7 +28,6 @@ from flocktime.replay import LogError
 from flocktime.replay._viewers import VIEWERS
 from flocktime.replay.deskew import Correction, OneTrace, Output, find_correction
 from flocktime.replay.formats.text import OnRead, files_of
-from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
 Correct clock skew in traces. Writes a copy of the input in which the spans from wrong clocks are moved and marked, and

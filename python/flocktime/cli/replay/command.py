@@ -10,6 +10,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import Final
 
+from flocktime._text.quoting import printable
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import Files
 from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits
@@ -20,7 +21,6 @@ from flocktime.replay._summary import summarise
 from flocktime.replay.formats._otlp_lines import Unsuited
 from flocktime.replay.formats.shiviz import compile_pattern
 from flocktime.replay.formats.text import PIECE, FilePath, contents, files_of, name_of
-from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
 Find a wrong clock in recorded traces. Reports which process has clock skew, and how many effects sort before their causes,

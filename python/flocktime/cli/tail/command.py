@@ -6,11 +6,11 @@ import argparse
 import sys
 from typing import Final
 
+from flocktime._text.quoting import printable
 from flocktime.cli._shared.console import require
 from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, add_trace_files, inputs, limits
 from flocktime.cli.tail.report import as_json, show
 from flocktime.replay import slow_calls
-from flocktime.replay.recording import printable
 
 DESCRIPTION: Final = """\
 Measure tail latency in traces. For each caller and service, shows the latency percentiles, the fan-out, and the time that

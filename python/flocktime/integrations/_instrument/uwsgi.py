@@ -80,8 +80,8 @@ class _PreforkCandidate(Candidate):
     def _replace_killed_member(self) -> None:
         """Join although the host page seems to have a member, because without threads no worker will try again.
 
-        A reload ends the previous member like a kill, because the master runs no exit handlers. A member of version 0.2.0
-        leaves no token in the lock, so the turn has not replaced it.
+        A reload ends the previous member like a kill, because the master runs no exit handlers. If that member has left
+        no token in the lock, the turn has not replaced it.
         """
         with suppress(OSError):  # the turn has reported it
             if self._has_publisher() and self._lock.acquire():

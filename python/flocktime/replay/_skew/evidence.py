@@ -30,8 +30,6 @@ from heapq import nsmallest
 from operator import itemgetter
 from typing import Final
 
-__all__ = ["KEPT", "Evidence", "Process", "edge_hash", "sampled"]
-
 #: The maximum number of edges in the sample for each ordered pair of processes.
 KEPT: Final = 1024
 

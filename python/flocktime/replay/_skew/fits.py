@@ -17,19 +17,6 @@ from math import inf
 from statistics import median_low
 from typing import Final, NamedTuple, TypeAlias
 
-__all__ = [
-    "FOREVER",
-    "RESPONSE_TOLERANCE_NS",
-    "Call",
-    "Segment",
-    "allowed",
-    "correction",
-    "fitted",
-    "is_blamed",
-    "is_probable",
-    "uncertainty",
-]
-
 #: The tolerance of an offset bound that is derived from a request, in nanoseconds.
 REQUEST_TOLERANCE_NS: Final = 500_000
 #: The tolerance for a response. It is larger, because some servers close their span shortly after sending the response.

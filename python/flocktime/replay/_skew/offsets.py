@@ -10,11 +10,9 @@ from flocktime._common.arguments import similar
 from flocktime.replay._skew import fits, steps
 from flocktime.replay._skew.clocks import Clocks, Placed, clocks_of, corrected
 from flocktime.replay._skew.evidence import Evidence, Sampled
-from flocktime.replay._skew.fits import FOREVER, RESPONSE_TOLERANCE_NS, Segment
+from flocktime.replay._skew.fits import RESPONSE_TOLERANCE_NS, Segment
 from flocktime.replay._skew.reference import placed_by_reference
 from flocktime.replay._skew.witnesses import has_credible_witness, was_right_at_times
-
-__all__ = ["FOREVER", "NEAR_STEP_NS", "Offsets", "Segment", "clocks_of", "milliseconds", "solve"]
 
 #: Within this distance of a clock step, a trace's own calls help to decide on which side of the step its spans lie.
 NEAR_STEP_NS: Final = 2_000_000_000

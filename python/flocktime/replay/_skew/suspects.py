@@ -19,8 +19,6 @@ from flocktime.replay._skew.fits import FOREVER, Segment
 from flocktime.replay._skew.offsets import milliseconds, solve
 from flocktime.replay.recording import EdgeKind, Recording
 
-__all__ = ["Diagnosis", "Differences", "Suspect", "diagnose", "diagnose_pairs", "milliseconds"]
-
 
 class Pair(NamedTuple):
     """The process of an edge's cause, and the process of its effect."""

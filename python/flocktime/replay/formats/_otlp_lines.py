@@ -27,8 +27,6 @@ from flocktime.replay.formats.text import FilePath, OnRead, Text, contents, name
 from flocktime.replay.recording import Limits, LogError
 from flocktime.replay.spans import Span
 
-__all__ = ["Lines", "Unsuited"]
-
 #: Bytes that are read at once.
 PIECE: Final = 1 << 19
 #: The approximate limit on a line's length, in bytes. A longer line is unlikely to be an export request from a collector.

@@ -11,8 +11,6 @@ from collections.abc import Mapping, Sequence
 from functools import lru_cache
 from typing import Final
 
-__all__ = ["PackedClocks"]
-
 #: The size of the LRU cache of packed clocks. It limits memory use. An evicted clock is packed again when it is needed.
 KEPT: Final = 4096
 

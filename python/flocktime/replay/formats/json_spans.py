@@ -18,8 +18,6 @@ from flocktime.replay.formats.unsupported import LOG_LINE, OTHER_SPANS, SPAN_ID,
 from flocktime.replay.recording import Contents, Ignored, Limits, LogError
 from flocktime.replay.spans import Span
 
-__all__ = ["WITHOUT_SPANS", "Documents", "Place", "places", "read", "recognises"]
-
 #: The start of a JSON trace file. A ``[`` alone is not enough, because a log line can also start with it.
 _JSON: Final = re.compile(r"\s*(?:\[\s*)*(?:\{|\]|\Z)")
 #: A key that is typical of traces. It identifies a trace document even if a logger has put text before the JSON.

@@ -5,8 +5,6 @@ from __future__ import annotations
 import re
 from typing import Any, Final
 
-__all__ = ["LOG_LINE", "OTHER_SPANS", "SPAN_ID", "UNKNOWN", "advice", "is_log_line"]
-
 _READABLE: Final = (
     "only traces as JSON (OTLP, Jaeger, Zipkin v2) and logs with vector clocks such as 'host {\"host\": 1}' record "
     "which event caused which"

@@ -8,8 +8,6 @@ from zoneinfo import ZoneInfo
 
 from flocktime.stream.times import START
 
-__all__ = ["Days"]
-
 #: The size of the range of slice numbers that is reserved for each epoch.
 _EPOCH: Final = 1 << 40
 _SECOND: Final = timedelta(seconds=1)

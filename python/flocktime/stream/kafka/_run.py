@@ -35,7 +35,8 @@ class PartitionRun:
     The methods that return an iterator compute on demand. Exhaust each iterator before you call the next such method.
 
     Attributes:
-        position, end, ready, epoch, silent_from, is_whole: As in the public ``Partition``.
+        position, end, ready, epoch, is_whole: As in the public ``Partition``.
+        silent_from: The monotonic time, in seconds, from which the partition is considered idle.
         feed: Decodes the messages, adds their records to the windows, and counts the records that were dropped.
     """
 
@@ -231,11 +232,9 @@ class PartitionRun:
         as its position. Each pane gets ``position`` as its index.
         """
         is_new = position > self.ready
-        # A replay normally emits no panes, because they were emitted before the restart. An offset that a pre-release of
-        # flocktime has committed is an exception. Pre-releases did not advance the log clock for bad messages, but this version
-        # does. So the replay can reach a later log clock than the committed log clock, and close windows that the pre-release
-        # had left open. The panes of those windows were never emitted, so emit them now. The same applies to an offset that
-        # was committed with earlier metadata, because the query seemed wrong.
+        # A replay normally emits no panes, because they were emitted before the restart. But the committed log clock can be
+        # earlier than the messages before the offset, for example if the query seemed wrong and kept its earlier metadata. The
+        # replay then closes windows whose panes were never emitted, so emit them now.
         committed = self._start.metadata
         are_panes_new = is_new or (committed is not None and self.feed.clock > committed.clock)
         handover = self._handover
