@@ -158,16 +158,17 @@ def test_a_page_without_memory() -> None:
     assert "continues at the bound" in as_text(shown)
 
 
-def test_a_former_page() -> None:
-    """Its memory is in the file, with some fields elsewhere, and counts only until the machine restarts."""
-    memory, boot = pages.memory(pages.words()), f"{1 << 96 | 2:032x}"
-    head = struct.pack("=3Q", 1 << 32, 2, 1) + memory[8:16] + memory[24:40] + memory[16:24]
-    content = pages.page() + head.ljust(128, b"\0") + memory[128:]
-    shown, same = (_shown(memory, Moment(NOW.wall_us, NOW.raw_ns, boot), each) for each in (content, None))
-    assert shown["problems"] == []
-    assert shown["memory"] == same["memory"] | {"path": "in the page", "format": 1}
-    restarted = _shown(memory, Moment(NOW.wall_us, NOW.raw_ns, "0" * 32), content)
-    assert (restarted["problems"], restarted["memory"]["found"]) == ([], False)
+def test_a_page_that_has_not_been_migrated() -> None:
+    """Its header and records are shown. It is a problem only while ``Clock.open`` refuses it, which is until the next reboot."""
+    content = pages.page() + struct.pack("=3Q", 1 << 32, 2, 1).ljust(4096, b"\0")
+    restarted = _shown(None, Moment(NOW.wall_us, NOW.raw_ns, "0" * 32), content)
+    assert restarted == _shown(None) | {"bytes": 16384}
+    assert restarted["problems"] == []
+    for boot in (f"{1 << 96 | 2:032x}", ""):
+        shown = _shown(None, Moment(NOW.wall_us, NOW.raw_ns, boot), content)
+        assert shown["records"] == restarted["records"]
+        (problem,) = shown["problems"]
+        assert "truncate --size 12288" in problem
 
 
 def test_other_files(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -45,9 +45,8 @@ def host_page():
     for file in sorted(SAMPLES.glob("*/page.gz")):
         page = gzip.decompress(file.read_bytes())
         fields = b"".join(page[start : start + 96] for start in (0, 4096, 8192))
-        memory_of_format_1 = page[12288:][:512]
-        yield b"\0" + fields + memory_of_format_1
-        yield b"\0" + fields + bytes(16) + struct.pack("Q", 1) + bytes(488)
+        yield b"\0" + fields
+        yield b"\0" + fields + struct.pack("Q", 2) + bytes(544)  # with shared memory
 
 
 def log_lines():

@@ -39,9 +39,6 @@ const HOLDOVER: u64 = 8;
 /// The word that represents `None`. As a drift limit, this value would be half a million years, so it restricts nothing.
 const NONE: u64 = u64::MAX;
 /// The bit of [`Guidance::limit_word`] that stores `raises_limit`.
-///
-/// A host page may be shared with a pre-release of flocktime that does not know this bit. If the bit is set, the pre-release
-/// reads the word as a huge drift limit, so its clocks keep their own limits.
 const RAISES_LIMIT: u64 = 1 << 63;
 
 impl Guidance {

@@ -4,7 +4,7 @@
 //! - A page that opens reports its status, and issues rising timestamps or returns a `ClockError`.
 //! - If the page's shared memory is gone, no timestamp is below the bound of the latest lease record.
 //!
-//! An input has a byte of flags, the first [`FIELDS`] bytes of each durable block, and optionally the shared memory of format 1.
+//! An input has a byte of flags, the first [`FIELDS`] bytes of each durable block, and optionally the shared memory.
 //! Unless a flag prevents it, the blocks get valid digests and the identity of their file, so that their fields are reached.
 
 use std::fs::{self, File};
@@ -12,6 +12,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::MetadataExt;
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, UNIX_EPOCH};
 
 use flocktime_core::{Clock, Config, ManualSource, SteeredSource, upper_half};
@@ -27,7 +28,7 @@ const FIELDS: usize = 96;
 // The flags. Each of the three lowest bits leaves one block without its digest.
 const IS_COPY: u8 = 1 << 3;
 const IS_TRUNCATED: u8 = 1 << 4;
-const IS_OF_EARLIER_BOOT: u8 = 1 << 5;
+const HAS_FOURTH_BLOCK: u8 = 1 << 5;
 
 const NOW_US: u64 = 1_795_399_074_000_000;
 
@@ -36,8 +37,14 @@ pub(crate) fn check(input: &[u8]) {
     // A file in memory makes `fsync` fast.
     let path = PathBuf::from(format!("/dev/shm/fuzzed-page-{}", std::process::id()));
     let mut file = File::create(&path).expect("/dev/shm is writable");
-    let bytes = page_bytes(flags, fields, &file).expect("the file has metadata, and the boot has an id");
+    let (durable, memory) = fields.split_at(fields.len().min(3 * FIELDS));
+    let memory_id = next_memory_id();
+    let bytes = page_bytes(flags, durable, memory_id, &file).expect("the file has metadata");
     file.write_all(&bytes).expect("/dev/shm has space");
+    let memory_path = format!("/dev/shm/flocktime-{memory_id:032x}");
+    if !memory.is_empty() {
+        fs::write(&memory_path, memory_bytes(memory)).expect("/dev/shm has space");
+    }
 
     let config = PageConfig {
         // A call waits for up to half a lease if the lease cannot be extended.
@@ -49,8 +56,11 @@ pub(crate) fn check(input: &[u8]) {
     };
     let opened = HostPage::open(&path, config);
     let after = fs::read(&path).expect("the file still exists");
-    // A page whose file was removed also removes its shared memory.
+    // A page whose file was removed also removes the shared memory that it has created.
     fs::remove_file(&path).expect("the file still exists");
+    if !memory.is_empty() {
+        fs::remove_file(&memory_path).expect("the memory still exists");
+    }
     match opened {
         Ok(page) => check_timestamps(&page, latest_bound(&bytes)),
         Err(fault) => {
@@ -84,11 +94,19 @@ fn latest_bound(page: &[u8]) -> u64 {
     number(records.max_by_key(|record| number(record, 32)).expect("a page needs a valid record"), 40)
 }
 
-fn page_bytes(flags: u8, fields: &[u8], file: &File) -> io::Result<Vec<u8>> {
-    let (durable, memory) = fields.split_at(fields.len().min(3 * FIELDS));
+/// Returns an id that no other input has, so that an input never opens the shared memory of another page.
+fn next_memory_id() -> u128 {
+    static INPUTS: AtomicU64 = AtomicU64::new(0);
+    (u128::from(std::process::id()) << 64) | u128::from(INPUTS.fetch_add(1, Ordering::Relaxed))
+}
+
+fn page_bytes(flags: u8, durable: &[u8], memory_id: u128, file: &File) -> io::Result<Vec<u8>> {
     let mut bytes = vec![0; DURABLE];
     for (block, fields) in bytes.chunks_mut(BLOCK).zip(durable.chunks(FIELDS)) {
         block[..fields.len()].copy_from_slice(fields);
+    }
+    for record in bytes[BLOCK..].chunks_mut(BLOCK) {
+        record[68..84].copy_from_slice(&memory_id.to_be_bytes());
     }
     if flags & IS_COPY == 0 {
         bytes[48..64].copy_from_slice(&identity(file)?);
@@ -99,19 +117,21 @@ fn page_bytes(flags: u8, fields: &[u8], file: &File) -> io::Result<Vec<u8>> {
             block[DIGEST_AT..].copy_from_slice(&digest);
         }
     }
-    if !memory.is_empty() {
-        bytes.extend(memory);
+    if flags & HAS_FOURTH_BLOCK != 0 {
         bytes.resize(DURABLE + BLOCK, 0);
-        if flags & IS_OF_EARLIER_BOOT == 0 {
-            bytes[DURABLE..][..16].copy_from_slice(&boot()?);
-        }
-        // The other steering record keeps its checksum, so it is normally damaged.
-        seal_steering_record(&mut bytes[DURABLE + 264..][..120]);
     }
     if flags & IS_TRUNCATED != 0 {
-        bytes.truncate(fields.len());
+        bytes.truncate(durable.len());
     }
     Ok(bytes)
+}
+
+fn memory_bytes(fields: &[u8]) -> Vec<u8> {
+    let mut bytes = fields.to_vec();
+    bytes.resize(BLOCK, 0);
+    // The other steering record keeps its checksum, so it is normally damaged.
+    seal_steering_record(&mut bytes[264..][..120]);
+    bytes
 }
 
 fn seal_steering_record(record: &mut [u8]) {
@@ -128,11 +148,4 @@ fn identity(file: &File) -> io::Result<Vec<u8>> {
     let metadata = file.metadata()?;
     let born = metadata.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
     Ok([metadata.ino(), born.unwrap_or_default().as_nanos() as u64].map(u64::to_be_bytes).concat())
-}
-
-/// The id of this boot, as the shared memory of format 1 contains it.
-fn boot() -> io::Result<Vec<u8>> {
-    let digits = fs::read_to_string("/proc/sys/kernel/random/boot_id")?.trim().replace('-', "");
-    let id = u128::from_str_radix(&digits, 16).map_err(io::Error::other)?;
-    Ok([(id >> 64) as u64, id as u64].map(u64::to_ne_bytes).concat())
 }

@@ -16,9 +16,6 @@ pub(super) const HEADER_AT: u64 = 0;
 pub(super) const RECORDS_AT: [u64; 2] = [4096, 8192];
 /// Bytes of a page.
 pub(super) const SIZE: u64 = 12288;
-/// Pages of version 1.0 may have a fourth block, which is the memory that their processes share.
-pub(super) const FORMER_LIVE_AT: u64 = SIZE;
-pub(super) const FORMER_SIZE: u64 = 16384;
 
 const DIGEST: usize = 32;
 const PAGE_MAGIC: &[u8; 16] = b"flocktime page\r\n";

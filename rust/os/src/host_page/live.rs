@@ -3,9 +3,6 @@
 //! The memory is a file in `/dev/shm`, which is never written to a disk. A mapping of the page itself would be: while its file system
 //! is frozen for a snapshot, the next store into such a mapping waits, and with it every timestamp. The latest lease record names the
 //! memory. It disappears when the machine restarts.
-//!
-//! Pages of format 1 have the memory in the last block of their file. It stays there, so that processes of versions that know only
-//! this format can use the page at the same time.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -19,8 +16,7 @@ use std::time::Duration;
 use flocktime_core::{SharedState, lowest};
 use memmap2::{MmapOptions, MmapRaw};
 
-use super::block::{BLOCK, FORMER_LIVE_AT, MemoryId};
-use super::disk::{Disk, FileLock, PageFile, read_block};
+use super::block::MemoryId;
 use super::fault::Fault;
 use super::page_time::Watch;
 use super::platform::{FileExt, Locked, OpenOptionsExt, RobustLock, is_in_memory, share_like, wait, wake_all};
@@ -31,7 +27,6 @@ const DIRECTORY: &str = "/dev/shm";
 const SIZE: usize = 4096;
 /// The version of [`Mapping`]. Processes with another one do not touch it.
 const FORMAT: u64 = 2;
-const FORMER_FORMAT: u64 = 1;
 
 /// Access to the state. It consists of atomics, so that a process may be killed at any instruction. Zeros are a valid value.
 #[derive(Clone, Debug)]
@@ -53,34 +48,20 @@ pub(super) struct Mapping {
     lock: Part<RobustLock>,
     pub(super) state: Part<SharedState>,
     pub(super) steering_slot: Part<SteeringSlot>,
-    /// The file of a page of format 1.
-    former: Option<Arc<PageFile>>,
     _memory: Arc<MmapRaw>,
-    /// The time of a page of format 1, which has no place for it. Each process has its own.
-    _own_time: Arc<(AtomicI64, Watch)>,
-}
-
-/// The right to write to the durable blocks, until this is dropped.
-pub(super) enum WriteLock<'a> {
-    Memory(#[allow(dead_code, reason = "dropped")] Locked<'a>),
-    /// In pages of format 1.
-    File(#[allow(dead_code, reason = "dropped")] FileLock),
 }
 
 impl Mapping {
     /// Begins the state at `start`. Every timestamp ever issued is below it, so none is repeated even if another process is still
     /// using the state.
     pub(super) fn restart(&self, start: u64, node: u64) {
-        self.format.store(if self.former.is_some() { FORMER_FORMAT } else { FORMAT }, Ordering::Relaxed);
+        self.format.store(FORMAT, Ordering::Relaxed);
         self.state.begin(lowest(start, node));
     }
 
     /// `None`: another process is writing to the durable blocks.
-    pub(super) fn try_lock(&self) -> io::Result<Option<WriteLock<'_>>> {
-        match &self.former {
-            Some(file) => Ok(file.try_lock()?.map(WriteLock::File)),
-            None => Ok(self.lock.try_lock()?.map(WriteLock::Memory)),
-        }
+    pub(super) fn try_lock(&self) -> io::Result<Option<Locked<'_>>> {
+        self.lock.try_lock()
     }
 
     pub(super) fn confirmed(&self) -> u64 {
@@ -169,33 +150,22 @@ impl Mapping {
         if file.metadata()?.len() < SIZE as u64 {
             return Err(ErrorKind::UnexpectedEof.into());
         }
-        Ok(Self::at(MmapOptions::new().len(SIZE).map_raw(file)?, None))
+        Ok(Self::at(MmapOptions::new().len(SIZE).map_raw(file)?))
     }
 
-    /// The memory in the file of a page of format 1.
-    pub(super) fn in_page(page: &Arc<PageFile>) -> io::Result<Self> {
-        let file = page.file()?.ok_or(ErrorKind::NotFound)?;
-        let memory = MmapOptions::new().offset(FORMER_LIVE_AT).len(SIZE).map_raw(file)?;
-        Ok(Self::at(memory, Some(Arc::clone(page))))
-    }
-
-    fn at(memory: MmapRaw, former: Option<Arc<PageFile>>) -> Self {
-        let [format, renewals] = if former.is_some() { [16, 32] } else { [0, 24] };
-        let own_time = Arc::<(AtomicI64, Watch)>::default();
+    fn at(memory: MmapRaw) -> Self {
         Self {
-            format: part(&memory, format),
-            confirmed: part(&memory, format + 8),
-            lead_us: if former.is_some() { Part(NonNull::from(&own_time.0)) } else { part(&memory, 16) },
-            watch: if former.is_some() { Part(NonNull::from(&own_time.1)) } else { part(&memory, 512) },
-            renewals: part(&memory, renewals),
-            calls: part(&memory, renewals + 4),
-            writer: part(&memory, renewals + 8),
-            lock: part(&memory, renewals + 12),
+            format: part(&memory, 0),
+            confirmed: part(&memory, 8),
+            lead_us: part(&memory, 16),
+            watch: part(&memory, 512),
+            renewals: part(&memory, 24),
+            calls: part(&memory, 28),
+            writer: part(&memory, 32),
+            lock: part(&memory, 36),
             state: part(&memory, 128),
             steering_slot: part(&memory, 256),
-            former,
             _memory: Arc::new(memory),
-            _own_time: own_time,
         }
     }
 }
@@ -203,22 +173,6 @@ impl Mapping {
 fn part<T>(memory: &MmapRaw, at: usize) -> Part<T> {
     assert!(at.is_multiple_of(align_of::<T>()) && at + size_of::<T>() <= memory.len());
     Part(NonNull::new(memory.as_mut_ptr().wrapping_add(at).cast()).expect("a mapping has an address"))
-}
-
-/// Clears the memory in the file of a page if it is of an earlier boot, and returns whether it was. The first 16 bytes name the boot.
-/// `None`: the present one is not known. The caller has locked the file.
-pub(super) fn clear_old(page: &PageFile) -> Result<Option<bool>, Fault> {
-    let boot = fs::read_to_string("/proc/sys/kernel/random/boot_id").unwrap_or_default().trim().replace('-', "");
-    let Ok(boot) = u128::from_str_radix(&boot, 16) else { return Ok(None) };
-    let begun = [(boot >> 64) as u64, boot as u64, FORMER_FORMAT].map(u64::to_ne_bytes);
-    let mut block = read_block(page, FORMER_LIVE_AT).map_err(Fault::os("reading"))?;
-    let is_old = !block.starts_with(begun.as_flattened());
-    if is_old {
-        block = [0; BLOCK];
-        block[..24].copy_from_slice(begun.as_flattened());
-        page.write(FORMER_LIVE_AT, &block).map_err(Fault::os("writing its shared memory"))?;
-    }
-    Ok(Some(is_old))
 }
 
 fn path(id: MemoryId) -> PathBuf {
@@ -252,7 +206,7 @@ mod tests {
     /// A renewal wakes a thread that waits for it. A thread that comes after the renewal does not wait.
     #[test]
     fn a_renewal_wakes() {
-        let live = Mapping::at(MmapOptions::new().len(SIZE).map_anon().expect("memory").into(), None);
+        let live = Mapping::at(MmapOptions::new().len(SIZE).map_anon().expect("memory").into());
         let before = live.renewals.so_far();
         thread::scope(|scope| {
             let waiting = scope.spawn(|| {

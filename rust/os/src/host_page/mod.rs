@@ -14,6 +14,7 @@ mod judgement;
 mod lease;
 mod ledger;
 mod live;
+mod migration;
 mod opening;
 mod page_state;
 mod page_time;

@@ -11,13 +11,14 @@ use std::time::{Duration, Instant, SystemTime};
 use flocktime_core::fork;
 use portable_atomic::AtomicU128;
 
-use super::block::{BLOCK, FORMER_SIZE, FileIdentity, HEADER_AT, Header, MemoryId, Record, SIZE};
+use super::block::{BLOCK, FileIdentity, HEADER_AT, Header, MemoryId, Record, SIZE};
 use super::disk::{Disk, PageFile, read_ledger};
 use super::fault::Fault;
 use super::lease::{Renewals, units};
 use super::ledger::Ledger;
-use super::live::{self, Mapping, WriteLock};
-use super::platform::{self, FileExt, OpenOptionsExt};
+use super::live::{self, Mapping};
+use super::migration::{UNMIGRATED_SIZE, try_migrate};
+use super::platform::{self, FileExt, Locked, OpenOptionsExt};
 use super::steering_slot::PageSteering;
 use super::time_keeper::TimeKeeper;
 use super::{Found, HostPage, WallClock, is_time_replaced, now_us};
@@ -84,6 +85,8 @@ impl HostPage {
         // start changes it.
         let modified = file.metadata().and_then(|about| about.modified());
         let modified = modified.map_err(Fault::os("reading its metadata"))?;
+        let migrate = || Ok(try_migrate(&file)?.then_some(()));
+        wait_for(config.lock_timeout, FILE_LOCK_PAUSE, migrate)?.ok_or(Fault::Unshared)?;
         let identity = FileIdentity::of(&file).map_err(Fault::os("reading its metadata"))?;
         let file = Arc::new(PageFile::new(file, path, identity).map_err(Fault::os("mapping it into memory"))?);
         let Shared { live, memory, is_new: is_replaced } = share_memory(&file, &header, config.lock_timeout)?;
@@ -103,7 +106,7 @@ impl HostPage {
             renewals: Renewals::default(),
         };
         let begun = page.begin(is_replaced, modified, config.lock_timeout);
-        if is_replaced && !page.file.is_former() {
+        if is_replaced {
             begun.and_then(|()| page.announce_memory(config.lock_timeout)).inspect_err(|_| live::remove(memory))?;
         } else {
             begun?;
@@ -162,21 +165,9 @@ struct Shared {
 
 /// Finds the memory of the page, or creates it if no process uses the page. Two processes that issue timestamps in different memory
 /// would repeat them. So a process that does not see the memory of the others, because it runs in another container, is refused.
-fn share_memory(file: &Arc<PageFile>, header: &Header, timeout: Duration) -> Result<Shared, Fault> {
-    if file.is_former() {
-        let live = Mapping::in_page(file).map_err(Fault::os("mapping its shared memory"))?;
-        let lock = lock(&live, timeout)?;
-        let is_new = live::clear_old(file)?;
-        if is_new.is_none() {
-            // Then timestamps begin at the durable bound, above all that were issued, as they do in the first versions.
-            let ledger = read_ledger(&**file, header.id).map_err(Fault::os("reading"))?;
-            live.restart(ledger.beginning().unwrap_or(0), header.node);
-        }
-        drop(lock);
-        return Ok(Shared { live, memory: [0; 16], is_new: is_new == Some(true) });
-    }
+fn share_memory(file: &PageFile, header: &Header, timeout: Duration) -> Result<Shared, Fault> {
     let find = || {
-        let memory = read_ledger(&**file, header.id).map_err(Fault::os("reading"))?.memory();
+        let memory = read_ledger(file, header.id).map_err(Fault::os("reading"))?.memory();
         Ok(Mapping::open(memory)?.map(|live| Shared { live, memory, is_new: false }))
     };
     let attempt = || {
@@ -196,7 +187,7 @@ fn share_memory(file: &Arc<PageFile>, header: &Header, timeout: Duration) -> Res
 }
 
 /// Waits for the right to write to the durable blocks.
-pub(super) fn lock(live: &Mapping, timeout: Duration) -> Result<WriteLock<'_>, Fault> {
+pub(super) fn lock(live: &Mapping, timeout: Duration) -> Result<Locked<'_>, Fault> {
     let attempt = || live.try_lock().map_err(Fault::os("locking"));
     wait_for(timeout, FIRST_PAUSE, attempt)?.ok_or_else(|| Fault::Busy { holder: live.writer.load(Ordering::Relaxed) })
 }
@@ -285,7 +276,7 @@ fn read_header(file: &File) -> Result<Header, Fault> {
     let header = match Header::from_block(&block) {
         // These come before the size: only a truncated page of this version is refused for that.
         Err(fault @ (Fault::Foreign | Fault::Version { .. })) if size > 0 => return Err(fault),
-        _ if size != SIZE && size != FORMER_SIZE => return Err(Fault::Size { found: size }),
+        _ if size != SIZE && size != UNMIGRATED_SIZE => return Err(Fault::Size { found: size }),
         header => header?,
     };
     if header.belongs_to(file).map_err(Fault::os("reading its metadata"))? { Ok(header) } else { Err(Fault::Copied) }

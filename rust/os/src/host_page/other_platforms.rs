@@ -4,7 +4,6 @@
 use std::fs::{File, Metadata, OpenOptions};
 use std::io::{self, ErrorKind};
 use std::marker::PhantomData;
-use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::thread;
 use std::time::Duration;
@@ -15,7 +14,6 @@ pub(super) const EBADF: i32 = 9;
 pub(super) const EIO: i32 = 5;
 pub(super) const ENOSYS: i32 = 38;
 pub(super) const EPERM: i32 = 1;
-pub(super) const ESTALE: i32 = 116;
 
 pub(super) fn missing() -> Option<&'static str> {
     Some("Linux")
@@ -59,10 +57,6 @@ pub(super) fn share_like(_file: &File, _page: &Metadata) -> io::Result<()> {
 
 pub(super) fn born_ns(_file: &File) -> Option<u64> {
     None
-}
-
-pub(super) fn descriptor_path(_file: &File) -> PathBuf {
-    PathBuf::new()
 }
 
 #[derive(Debug, Default)]

@@ -2,8 +2,6 @@
 
 use std::fs::{self, File};
 use std::io;
-use std::os::fd::AsRawFd;
-use std::path::PathBuf;
 use std::sync::atomic::AtomicU32;
 use std::time::Duration;
 
@@ -12,7 +10,7 @@ use rustix::fs::{AtFlags, StatxFlags, statx};
 use rustix::thread::futex;
 use rustix::time::{ClockId, clock_gettime};
 
-pub(super) use libc::{EBADF, EIO, ENOSYS, EPERM, ESTALE};
+pub(super) use libc::{EBADF, EIO, ENOSYS, EPERM};
 pub(super) use std::os::unix::fs::{FileExt, MetadataExt, OpenOptionsExt};
 
 pub(super) use super::access::share_like;
@@ -22,11 +20,6 @@ pub(super) use super::robust_lock::{Locked, RobustLock};
 pub(super) fn missing() -> Option<&'static str> {
     let is_missing = RobustLock::default().try_lock().is_err_and(|error| error.kind() == io::ErrorKind::Unsupported);
     is_missing.then_some("robust futexes, which emulators such as QEMU do not have")
-}
-
-/// A path of an open file that also works after the file was renamed or removed.
-pub(super) fn descriptor_path(file: &File) -> PathBuf {
-    format!("/proc/self/fd/{}", file.as_raw_fd()).into()
 }
 
 /// The birth time of a file in nanoseconds since 1970, with any C library. `None`: the kernel does not tell.

@@ -4,7 +4,7 @@ mod flock;
 mod flock_faults;
 mod flock_itself;
 mod flocks;
-mod former_host_page;
 mod host_page;
 mod host_page_flock;
+mod host_page_migration;
 mod host_page_world;
