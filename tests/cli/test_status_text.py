@@ -66,7 +66,7 @@ def test_a_member_says_how_wrong_its_own_host_is(
         ({"unknown_key": 7}, "packets refused: 7 signed with an unknown key. All"),
         ({"forged": 7}, "packets refused: 7 with a wrong signature. All"),
         ({"unauthenticated": 7}, "packets refused: 7 not signed. All"),
-        ({"version": 7}, "packets refused: 7 from another major version. All"),
+        ({"version": 7}, "packets refused: 7 with an unsupported packet version. All"),
         ({"unknown_key": 2, "malformed": 3}, "packets refused: 2 signed with an unknown key, 3 malformed. All"),
     ],
 )

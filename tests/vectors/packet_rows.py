@@ -16,7 +16,6 @@ RefusedBytes = tuple[bytes, str, str | None]
 SECRETS = {1: bytes(range(16)), 2: bytes(range(100, 132)), 65535: bytes(range(192, 256))}
 NO_ANCHOR = (0, 2**64 - 1)
 NO_ECHO = (0, 0)
-MINUTE_NS = 60_000_000_000
 LIMITS = {"y": 0.001, "s": 0.06, "u": 0.001}
 
 
@@ -26,7 +25,7 @@ class Packet:
 
     magic: bytes = b"ft"
     major: int = 1
-    minor: int = 0
+    minor: int = 3
     kind: int = 2
     state: int = 3
     key_id: int = 1
@@ -81,8 +80,7 @@ def _step(by_ns: int) -> bytes:
 
 
 GOOD: Mapping[str, Packet] = {
-    "the example of the document": replace(EXAMPLE, minor=1),
-    "minor version 0": EXAMPLE,
+    "the example of the document": EXAMPLE,
     "not signed": UNSIGNED,
     "a secret of 32 bytes": replace(EXAMPLE, key_id=2),
     "the greatest key id, a secret of 64 bytes": replace(EXAMPLE, key_id=65535),
@@ -106,23 +104,15 @@ GOOD: Mapping[str, Packet] = {
     "no anchor": replace(EXAMPLE, anchor=NO_ANCHOR),
     "no echo": replace(EXAMPLE, echo=NO_ECHO),
     "an anchor that was passed on three times": replace(EXAMPLE, flags=0x301),
-    "flags that mean nothing yet": replace(EXAMPLE, flags=2**64 - 2),
-    "minor version 2": replace(EXAMPLE, minor=2),
-    "an old flock that has stepped twice": replace(EXAMPLE, minor=2, flags=1 | 3600 << 16 | 2 << 32),
-    "two hops from a member of minor version 1": replace(EXAMPLE, minor=2, flags=1 | 2 << 1),
-    "a proposed step forward": replace(EXAMPLE, minor=2, flags=1 | HAS_STEP, appended=_step(120 * 10**9)),
-    "an ordered step back, agreed": replace(EXAMPLE, minor=2, flags=0x31 | HAS_STEP, appended=_step(-(10**13))),
-    "minor version 3": replace(EXAMPLE, minor=3),
-    "two hops from a member of minor version 2": replace(EXAMPLE, minor=3, flags=1 | 2 << 6),
-    "after the second setback, with a lead of 8 s": replace(EXAMPLE, minor=3, flags=1 | 8000 << 40 | 2 << 56),
+    "flags that a reader ignores": replace(EXAMPLE, flags=0b1111_0110),
+    "an old flock that has stepped twice": replace(EXAMPLE, flags=1 | 3600 << 16 | 2 << 32),
+    "a proposed step forward": replace(EXAMPLE, flags=1 | HAS_STEP, appended=_step(120 * 10**9)),
+    "an ordered step back, agreed": replace(EXAMPLE, flags=0x31 | HAS_STEP, appended=_step(-(10**13))),
+    "after the second setback, with a lead of 8 s": replace(EXAMPLE, flags=1 | 8000 << 40 | 2 << 56),
     "a higher minor version": replace(EXAMPLE, minor=4),
-    "minor version 0 with an error or a small offset": replace(EXAMPLE, os_offset_ns=MINUTE_NS),
-    "minor version 0 without a known error": replace(EXAMPLE, os_offset_ns=60 * MINUTE_NS),
-    "minor version 0 with a large offset": replace(EXAMPLE, os_offset_ns=MINUTE_NS + 1),
-    "the same offset as an unknown error": replace(EXAMPLE, minor=1, os_offset_ns=60 * MINUTE_NS),
-    "one appended byte": replace(EXAMPLE, minor=1, appended=b"\x00"),
+    "one appended byte": replace(EXAMPLE, minor=4, appended=b"\x00"),
     "as much appended as fits": replace(EXAMPLE, minor=255, appended=bytes(range(88))),
-    "appended and not signed": replace(UNSIGNED, minor=2, appended=b"appended"),
+    "appended and not signed": replace(UNSIGNED, minor=4, appended=b"appended"),
 }  # fmt: skip
 
 
@@ -162,14 +152,16 @@ def _refused() -> dict[str, RefusedBytes]:
         "nothing": (b"", "length", None),
         "three bytes": (good[:3], "length", None),
         "one byte less": (good[:-1], "length", None),
-        "one byte more": (good + b"\x00", "length", None),
-        "a step without its field": (replace(EXAMPLE, minor=2, flags=HAS_STEP).bytes(), "malformed", "step"),
-        "257 bytes": (replace(EXAMPLE, minor=1, appended=bytes(89)).bytes(), "length", None),
-        "a higher minor version, one byte less": (replace(EXAMPLE, minor=1).bytes()[1:], "magic", None),
+        "one byte more": (good + b"\x00", "forged", None),
+        "a step without its field": (replace(EXAMPLE, flags=HAS_STEP).bytes(), "malformed", "step"),
+        "257 bytes": (replace(EXAMPLE, minor=4, appended=bytes(89)).bytes(), "length", None),
+        "a higher minor version, one byte less": (replace(EXAMPLE, minor=4).bytes()[1:], "magic", None),
         "another magic": (replace(EXAMPLE, magic=b"fT").bytes(), "magic", None),
-        "major version 0": (replace(EXAMPLE, major=0).bytes(), "version", "0"),
-        "major version 2": (replace(EXAMPLE, major=2).bytes(), "version", "2"),
-        "major version 255 in four bytes": (b"ft\xff\x00", "version", "255"),
+        "major version 0": (replace(EXAMPLE, major=0).bytes(), "version", "0.3"),
+        "major version 2": (replace(EXAMPLE, major=2).bytes(), "version", "2.3"),
+        "minor version 0": (replace(EXAMPLE, minor=0).bytes(), "version", "1.0"),
+        "minor version 2": (replace(EXAMPLE, minor=2).bytes(), "version", "1.2"),
+        "major version 255 in four bytes": (b"ft\xff\x00", "version", "255.0"),
         "a key that is not there": (replace(EXAMPLE, key_id=3).bytes(), "unknown_key", "3"),
         "not signed, with keys": (UNSIGNED.bytes(), "unauthenticated", None),
         "a tag of zeros": (replace(EXAMPLE, tag=bytes(16)).bytes(), "forged", None),
@@ -177,7 +169,7 @@ def _refused() -> dict[str, RefusedBytes]:
         "the tag of another packet": (replace(EXAMPLE, sequence=43, tag=tag).bytes(), "forged", None),
         "one bit of the tag": (good[:-1] + bytes([good[-1] ^ 1]), "forged", None),
         "forged before it is malformed": (replace(EXAMPLE, kind=0, tag=tag).bytes(), "forged", None),
-        "appended without signing again": (replace(EXAMPLE, minor=1, appended=b"x", tag=tag).bytes(), "forged", None),
+        "appended without signing again": (replace(EXAMPLE, minor=4, appended=b"x", tag=tag).bytes(), "forged", None),
     }
 
 
@@ -193,7 +185,7 @@ def _without_keys() -> dict[str, RefusedBytes]:
 def _texts() -> dict[str, Refused]:
     """Text, refusal, detail."""
     good = text(EXAMPLE.bytes())
-    longer = text(replace(EXAMPLE, minor=1, appended=b"\x00").bytes())
+    longer = text(replace(EXAMPLE, minor=4, appended=b"\x00").bytes())
     return {
         "text: padded": (longer + "==", "malformed", "text"),
         "text: a space in front": (" " + good, "malformed", "text"),
@@ -217,7 +209,7 @@ def _keys(ids: list[int]) -> str:
 
 
 def _accepted(name: str, packet: Packet) -> Row:
-    has_step = packet.minor >= 2 and packet.flags & HAS_STEP
+    has_step = packet.flags & HAS_STEP
     return {
         "name": name,
         "keys": _keys(list(SECRETS) if packet.key_id else []),
@@ -237,17 +229,13 @@ def _accepted(name: str, packet: Packet) -> Row:
         "y": repr(packet.y),
         "s": repr(packet.s),
         "u": repr(packet.u),
-        **({} if _may_be_an_error(packet) else {"os_offset_ns": str(packet.os_offset_ns)}),
+        "os_offset_ns": str(packet.os_offset_ns),
         **({} if packet.anchor == NO_ANCHOR else _pair("anchor", "offset_ns", "error_ns", packet.anchor)),
         **({} if packet.echo == NO_ECHO else _pair("echo", "nonce", "received_ns", packet.echo)),
         "flags": str(packet.flags),
         **(_pair("step", "at_ns", "by_ns", struct.unpack(">qq", packet.appended)) if has_step else {}),
         "stamp": f"{packet.stamp:032x}",
     }
-
-
-def _may_be_an_error(packet: Packet) -> bool:
-    return packet.minor == 0 and (0 <= packet.os_offset_ns <= MINUTE_NS or packet.os_offset_ns == 60 * MINUTE_NS)
 
 
 def _pair(prefix: str, first: str, second: str, values: tuple[int, int]) -> Row:

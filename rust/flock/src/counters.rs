@@ -28,7 +28,7 @@ counters! {
     accepted,
     /// Refused: an invalid length or content.
     malformed,
-    /// Refused: another major version.
+    /// Refused: an unsupported packet version.
     version,
     /// Refused: not signed, though this member has keys.
     unauthenticated,

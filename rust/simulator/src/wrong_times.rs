@@ -99,12 +99,10 @@ impl Change {
     /// Changes a sealed packet and seals it again.
     pub(crate) fn packet(&self, bytes: &[u8], keyring: &Keyring) -> Vec<u8> {
         let correct = packet::decode(bytes).expect("a machine has written it");
-        let announcement = self.step.map(|step| Announcement { step, is_agreed: true });
-        let announced =
-            |fields: TetherFields| TetherFields { announcement: announcement.or(fields.announcement), ..fields };
+        let lie = self.step.map(|step| Announcement { step, is_agreed: true });
         let changed = Packet {
             os_offset_ns: correct.os_offset_ns.saturating_add(self.os_ns),
-            tether: correct.tether.map(announced),
+            tether: TetherFields { announcement: lie.or(correct.tether.announcement), ..correct.tether },
             tx_l_ns: correct.tx_l_ns.saturating_add(self.offset_ns),
             y: (correct.y + self.rate).clamp(-MAX_Y, MAX_Y),
             timestamp: self.timestamp(correct.timestamp),

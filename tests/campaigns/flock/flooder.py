@@ -46,7 +46,7 @@ def forged(rng: random.Random) -> tuple[str, bytes]:
     (reason,) = rng.choices(("forged", "unknown_key", "unauthenticated", "version"), (13, 1, 1, 1))
     major = 2 if reason == "version" else 1
     key_id = {"unknown_key": KEY_ID + 1 + rng.randrange(1000), "unauthenticated": 0}.get(reason, KEY_ID)
-    head = struct.pack(">2sBBBBH", b"ft", major, 0, rng.choice((1, 2, 3)), 3, key_id)
+    head = struct.pack(">2sBBBBH", b"ft", major, 3, rng.choice((1, 2, 3)), 3, key_id)
     body = rng.randbytes(PACKET - len(head) - 16)
     tag = bytes(16) if reason == "unauthenticated" else rng.randbytes(16)
     return reason, head + body + tag

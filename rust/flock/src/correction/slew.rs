@@ -3,8 +3,8 @@
 use super::Tuning;
 use super::robust::{GateLimits, gate};
 
-/// How far a member's new slew may normally differ from the flock's mean slew, in nanoseconds per round. See [`HARD_BRAKE`] and
-/// [`acceleration`] for the exceptions.
+/// How far a member's new slew may normally differ from the flock's mean slew, in nanoseconds per round. See [`acceleration`] for
+/// rounds longer than a second.
 ///
 /// The limit keeps the clock skew small. If a member's slew keeps differing by this much, its clock settles about 7 µs from its
 /// peers (`PUSH_NS` divided by [`Tuning::gain`]).
@@ -15,16 +15,6 @@ const PUSH_NS: f64 = 2_000.0;
 /// The flock must slow down before it reaches its reference, or a large correction would overshoot. [`PUSH_NS`] allows five times
 /// this deceleration, but the margin is needed because not all members brake at the same time.
 const BRAKE_NS: f64 = 400.0;
-/// The largest slew that a member aims for while the flock must stay compatible with members of packet version 1.1 (see
-/// `older_near` in `tether.rs`). Those members slew by at most 50 ppm, and wrongly assume that a peer's slew ends after one
-/// round. That assumption causes skew, which grows with the slew, so this limit is only half of their maximum.
-const MAX_BESIDE_OLDER: f64 = 25e-6;
-/// The factor by which [`PUSH_NS`] is multiplied while the flock slews at more than twice the permitted speed.
-///
-/// That can happen if a member of packet version 1.1 joins during a fast slew, because the permitted speed drops to
-/// [`MAX_BESIDE_OLDER`]. The flock then loses most of its speed in about 20 rounds, so that the new member does not fall far
-/// enough behind to be reported as wrong.
-const HARD_BRAKE: f64 = 12.0;
 
 /// Returns the slew for the next round. It starts from the common slew, which is the mean of `neighbours` and `own` without
 /// outliers. That mean is adjusted slightly towards the slew that this member needs to reach its reference. The flock therefore
@@ -32,14 +22,13 @@ const HARD_BRAKE: f64 = 12.0;
 ///
 /// `distance_ns` is the distance that remains to be slewed, normally the reference minus the flock's time. `own` is this member's
 /// present slew.
-pub fn shared_slew(distance_ns: f64, neighbours: &[f64], own: f64, beside_older: bool, tuning: &Tuning) -> f64 {
+pub fn shared_slew(distance_ns: f64, neighbours: &[f64], own: f64, tuning: &Tuning) -> f64 {
     let mut slews = neighbours.to_vec();
     slews.push(own);
     let limits = GateLimits { narrowest: 1e-6, widest: 2.0 * tuning.utc_max, ..GateLimits::default() };
     let common = gate(&slews, limits).mean(&slews);
-    let limit = if beside_older { MAX_BESIDE_OLDER.min(tuning.utc_max) } else { tuning.utc_max };
-    let wanted = wanted_slew(distance_ns, tuning).clamp(-limit, limit);
-    let push = acceleration(PUSH_NS, tuning) * if common.abs() > 2.0 * limit { HARD_BRAKE } else { 1.0 };
+    let wanted = wanted_slew(distance_ns, tuning).clamp(-tuning.utc_max, tuning.utc_max);
+    let push = acceleration(PUSH_NS, tuning);
     let change = (tuning.utc_share * (wanted - common)).clamp(-push, push);
     (common + change).clamp(-tuning.utc_max, tuning.utc_max)
 }

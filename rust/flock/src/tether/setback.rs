@@ -10,10 +10,9 @@
 //! members normally raise their drift limit to accept them, until the flock has undone the setback. See [`Setback::update`] for
 //! the conditions.
 
-use super::{Round, counts_as_member};
+use super::Round;
 use crate::control::Now;
 use crate::correction::{FAR_NS, Reference};
-use crate::packet::{MAX_OLDER_NEAR, SetbackFields};
 use crate::peer::Process;
 
 /// The largest setback, in nanoseconds. After a setback of 60 s, timestamps normally stand still for 60 s. A longer standstill
@@ -24,9 +23,8 @@ pub(super) const MAX_SETBACK_NS: f64 = 60e9;
 const GRACE_ROUNDS: u64 = 20;
 
 #[derive(Clone, Copy, Debug, Default)]
+#[allow(clippy::struct_field_names, reason = "the postfix is the unit")]
 pub(super) struct Setback {
-    /// See [`SetbackFields::older_near`].
-    older_near: u8,
     /// The lead in this round: how many nanoseconds valid timestamps may be ahead of this member's clock.
     lead_ns: u64,
     /// The oscillator reading at which the lead reaches zero.
@@ -42,7 +40,6 @@ pub(super) struct Setback {
 impl Setback {
     /// Updates the lead for one round. `members` are the peers that steer their clocks.
     pub(super) fn update(&mut self, round: Round<'_>, members: &[&Process], reference: &Reference, now: Now) {
-        self.older_near = older_near(round);
         if round.joined {
             self.lead_ns = self.lead_ns.min(self.until_ns.saturating_sub(now.h_ns));
         } else {
@@ -53,10 +50,7 @@ impl Setback {
             self.lead_ns = self.former_ns.max(self.inherited_ns);
             self.until_ns = now.h_ns.saturating_add(self.lead_ns);
         }
-        // Raise the drift limit for the flock's former time only if all members within a few hops support setbacks. An older
-        // member would keep its normal limit, and would refuse the timestamps of every member that has merged the former time.
-        let may_return = round.settings.auto_step && self.older_near == 0;
-        if may_return && reference.is_far() && reference.has_majority() && reference.confirming == 0 {
+        if round.settings.auto_step && reference.is_far() && reference.has_majority() && reference.confirming == 0 {
             self.allow_former_time(reference.distance_ns, lead_of_flock(round, members), now);
         }
     }
@@ -96,20 +90,14 @@ impl Setback {
         self.former_ns = 0;
     }
 
-    /// Returns the largest allowed setback, in nanoseconds. Returns zero if a member within a few hops runs an older version that
-    /// does not support setbacks.
-    pub(super) fn largest_ns(&self) -> f64 {
-        if self.older_near > 0 { 0.0 } else { MAX_SETBACK_NS }
-    }
-
     /// Returns how many nanoseconds to add to the drift limit, or `None` if the lead is zero.
     pub(super) fn lead_ns(&self) -> Option<i64> {
         (self.lead_ns > 0).then_some(self.lead_ns as i64)
     }
 
-    pub(super) fn fields(&self, count: u8) -> SetbackFields {
-        let lead_ms = u16::try_from(self.lead_ns / 1_000_000).unwrap_or(u16::MAX);
-        SetbackFields { older_near: self.older_near, lead_ms, count }
+    /// Returns the lead for outgoing packets, in milliseconds.
+    pub(super) fn lead_ms(&self) -> u16 {
+        u16::try_from(self.lead_ns / 1_000_000).unwrap_or(u16::MAX)
     }
 }
 
@@ -117,20 +105,7 @@ impl Setback {
 /// lies. Only members that have joined count, so that new members cannot keep a lead alive by copying it from each other.
 fn lead_of_flock(round: Round<'_>, members: &[&Process]) -> u64 {
     let joined = members.iter().filter(|member| member.latest.synchronised_once);
-    let mut leads_ms: Vec<u16> = joined.filter_map(|member| Some(member.latest.setback()?.lead_ms)).collect();
+    let mut leads_ms: Vec<u16> = joined.map(|member| member.latest.tether.lead_ms).collect();
     leads_ms.sort_unstable();
     leads_ms.into_iter().nth_back(round.max_faulty(members)).map_or(0, |lead_ms| u64::from(lead_ms) * 1_000_000)
-}
-
-/// Computes [`SetbackFields::older_near`] from the peers that pass [`counts_as_member`]. Silent peers of an older version are
-/// included until they are forgotten, because they may only be paused or partitioned.
-fn older_near(round: Round<'_>) -> u8 {
-    let known = round.peers.iter().filter_map(|peer| peer.process.as_ref());
-    let near =
-        known.filter(|process| counts_as_member(&process.latest)).map(|process| match process.latest.setback() {
-            None => MAX_OLDER_NEAR,
-            Some(fields) if process.is_heard(round.number) => fields.older_near.saturating_sub(1),
-            Some(_) => 0,
-        });
-    near.max().unwrap_or(0)
 }

@@ -7,6 +7,7 @@
 
 use super::Round;
 use super::catching_up::joined_near;
+use super::setback::MAX_SETBACK_NS;
 use crate::correction::{CONFIRM_NS, FAR_NS, Reference, sorted};
 use crate::peer::Process;
 
@@ -77,7 +78,7 @@ impl Split {
         lasting(targets_ns.last().copied().filter(|&ns| ns > FAR_NS), &mut self.forward_rounds, DOUBTFUL_ROUNDS)
     }
 
-    /// Returns a jump back to a peer's time, if a jump is due in this round. The jump is at most `largest_ns`.
+    /// Returns a jump back to a peer's time, if a jump is due in this round. The jump is at most [`MAX_SETBACK_NS`].
     ///
     /// The peer must have joined, and its time must be within [`CONFIRM_NS`] of the reference. In addition, all OS clocks that
     /// count towards the reference must agree.
@@ -87,7 +88,6 @@ impl Split {
         members: &[&Process],
         reference: &Reference,
         flock_ns: f64,
-        largest_ns: f64,
     ) -> Option<f64> {
         let may_go = round.settings.auto_step
             && !round.has_quorum
@@ -96,7 +96,7 @@ impl Split {
         let confirmed = || joined_near(members, flock_ns + reference.distance_ns);
         let jump_ns = confirmed()
             .find_map(|member| Some(member.offset?.ns))
-            .filter(|ns| may_go && (-largest_ns..-FAR_NS).contains(ns));
+            .filter(|ns| may_go && (-MAX_SETBACK_NS..-FAR_NS).contains(ns));
         let doubt = if confirmed().count() > round.max_faulty(members) { 0 } else { DOUBTFUL_ROUNDS };
         lasting(jump_ns, &mut self.back_rounds, BACK_ROUNDS + doubt)
     }

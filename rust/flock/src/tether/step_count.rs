@@ -19,8 +19,8 @@ impl StepCount {
 
     /// Sets each count to the median over this member and its peers. `packets` come from the peers that share this member's time.
     pub(super) fn adopt(&mut self, packets: &[&Packet]) {
-        self.steps = middle(packets.iter().filter_map(|packet| Some(packet.tether?.steps)), self.steps);
-        self.setbacks = middle(packets.iter().filter_map(|packet| Some(packet.setback()?.count)), self.setbacks);
+        self.steps = middle(packets.iter().map(|packet| packet.tether.steps), self.steps);
+        self.setbacks = middle(packets.iter().map(|packet| packet.tether.setbacks), self.setbacks);
     }
 
     /// Whether the packet's sender has counted more `steps` or more `setbacks` than this member.
@@ -33,14 +33,13 @@ impl StepCount {
         self.more_steps(packet) == -1 || self.more_setbacks(packet) == -1
     }
 
-    /// How many more steps the sender has made than this member, not counting automatic steps back. Zero if the packet
-    /// has no step count.
+    /// How many more steps the sender has made than this member, not counting automatic steps back.
     pub(super) fn more_steps(self, packet: &Packet) -> i8 {
-        packet.tether.map_or(0, |fields| fields.steps.wrapping_sub(self.steps).cast_signed())
+        packet.tether.steps.wrapping_sub(self.steps).cast_signed()
     }
 
     fn more_setbacks(self, packet: &Packet) -> i8 {
-        packet.setback().map_or(0, |fields| fields.count.wrapping_sub(self.setbacks).cast_signed())
+        packet.tether.setbacks.wrapping_sub(self.setbacks).cast_signed()
     }
 }
 

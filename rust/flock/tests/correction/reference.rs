@@ -48,19 +48,17 @@ fn anchors_are_outvoted_by_kept_clocks() {
     assert_eq!(verdict(&kept, None), Anchors::Contradictory);
 }
 
-/// A flock that slews alone reaches its reference without overshooting it. Beside older members it stays within their limit.
+/// A flock that slews alone reaches its reference without overshooting it.
 #[test]
 fn a_slew_ends_at_the_reference() {
     let tuning = Tuning::default();
-    for (beside_older, limit, rounds) in [(false, 500e-6, 1_500), (true, 25e-6, 9_000)] {
-        let (mut distance_ns, mut slew) = (200e6, 0.0);
-        for _ in 0..rounds {
-            slew = shared_slew(distance_ns, &[], slew, beside_older, &tuning);
-            distance_ns -= slew * 1e9;
-            assert!(slew <= limit && distance_ns > -100e3, "{slew} at {distance_ns} ns");
-        }
-        assert!(distance_ns < 100e3, "{distance_ns} ns are left");
+    let (mut distance_ns, mut slew) = (200e6, 0.0);
+    for _ in 0..1_500 {
+        slew = shared_slew(distance_ns, &[], slew, &tuning);
+        distance_ns -= slew * 1e9;
+        assert!(slew <= 500e-6 && distance_ns > -100e3, "{slew} at {distance_ns} ns");
     }
+    assert!(distance_ns < 100e3, "{distance_ns} ns are left");
 }
 
 proptest! {
@@ -82,7 +80,7 @@ proptest! {
     /// Whatever a member sees, its slew stays within the limit, and differs from the slew of its neighbours by 2 ppm at most.
     #[test]
     fn one_member_changes_the_slew_little(distance_ns in -1e19_f64..1e19, common in -500e-6_f64..500e-6) {
-        let slew = shared_slew(distance_ns, &[common; 5], common, false, &Tuning::default());
+        let slew = shared_slew(distance_ns, &[common; 5], common, &Tuning::default());
         prop_assert!(slew.abs() <= 500e-6 && (slew - common).abs() <= 2.000_001e-6, "{slew}");
     }
 }

@@ -198,6 +198,6 @@ proptest! {
         let votes: Vec<Vote> = offsets.iter().map(|&ns| Vote { rate: Some(ns * 1e-18), ..vote(ns) }).collect();
         let outcome = step(&votes, &OwnClock { rate_settled: false, ..own(joined) }, &tuning);
         prop_assert!(outcome.slew.abs() <= 0.06 && outcome.rate.abs() <= 0.001, "{:?}", outcome);
-        prop_assert!(shared_slew(1e12, &offsets, 0.0, false, &tuning).abs() <= 0.001);
+        prop_assert!(shared_slew(1e12, &offsets, 0.0, &tuning).abs() <= 0.001);
     }
 }

@@ -124,7 +124,7 @@ fn replays_are_refused_after_the_sender_restarts() {
     assert_eq!(knowledge(&cluster), before);
 }
 
-/// A member refuses its own packets when they come back, and packets of other major versions.
+/// A member refuses its own packets when they come back, and packets of other major versions or lower minor versions.
 #[test]
 fn own_packets_and_other_versions_are_refused() {
     let (mut cluster, delivered) = recorded(106, 20.0);
@@ -139,7 +139,12 @@ fn own_packets_and_other_versions_are_refused() {
         bytes[2] = major;
         assert_eq!(cluster.deliver(from, to, &bytes), 0);
     }
-    assert_eq!(cluster.members[0].counters().version, 255);
+    for minor in 0..3 {
+        bytes[2..4].copy_from_slice(&[1, minor]);
+        keyring().seal(&mut bytes);
+        assert_eq!(cluster.deliver(from, to, &bytes), 0);
+    }
+    assert_eq!(cluster.members[0].counters().version, 255 + 3);
     assert_eq!(knowledge(&cluster), before);
 }
 

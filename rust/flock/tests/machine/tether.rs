@@ -1,11 +1,11 @@
-//! What the simulator cannot show about following the reference: members of earlier versions, lists of peers that change, and the
-//! packets themselves. The scenarios of `python/flocktime/simulation/_real_time.py` cover the rest.
+//! What the simulator cannot show about following the reference: lists of peers that change, and the packets themselves. The
+//! scenarios of `python/flocktime/simulation/_real_time.py` cover the rest.
 
 use std::collections::BTreeSet;
 
+use flocktime_flock::Hold;
 use flocktime_flock::correction::State;
-use flocktime_flock::packet::{Kind, SIZE, SetbackFields, decode};
-use flocktime_flock::{Hold, OrderRefusal};
+use flocktime_flock::packet::{Kind, SIZE, decode};
 
 use crate::cluster::{Attacker, HOUR, MILLISECOND, SECOND, TestCluster, address, keyring};
 
@@ -23,28 +23,6 @@ fn set_os_clocks(cluster: &TestCluster, offset_ns: i64) {
 
 fn joint_steps(cluster: &TestCluster) -> u64 {
     cluster.members.iter().map(|member| member.counters().joint_steps).sum()
-}
-
-/// Beside a member of minor version 1, the flock neither steps nor slews faster than that member can. It steps once that member is
-/// upgraded and an operator orders it.
-#[test]
-fn an_older_member_forbids_steps() {
-    let mut cluster = with_equal_os_clocks(4, 400);
-    cluster.members[3].change = Some(Box::new(|packet, _| packet.tether = None));
-    set_os_clocks(&cluster, 2 * SECOND as i64);
-    cluster.run(150.0);
-    assert_eq!(joint_steps(&cluster), 0);
-    let member = &mut cluster.members[0];
-    assert!(member.report().older_members && member.report().utc_slew < 50e-6, "{:?}", member.report());
-    assert_eq!(member.machine.order_step(&member.host), Err(OrderRefusal::OlderMembers));
-
-    cluster.members[3].change = None;
-    cluster.run(10.0);
-    let member = &mut cluster.members[0];
-    member.machine.order_step(&member.host).unwrap();
-    cluster.run(35.0);
-    assert_eq!(joint_steps(&cluster), 4);
-    cluster.expect_skew_below(100_000, 0..4);
 }
 
 /// A member with a wrong OS clock does not follow that clock when its discovery drops all others.
@@ -93,22 +71,14 @@ fn ahead_of_its_hosts(seed: u64) -> TestCluster {
     cluster
 }
 
-/// A member of minor version 2 forbids a setback, even while it is silent. The setback follows its upgrade, and is not among the steps
-/// that such a member would make up for with a new epoch.
+/// A setback is not counted among the other steps, which a member that has missed them makes up for with a new epoch.
 #[test]
-fn an_older_member_forbids_a_setback() {
+fn a_setback_has_its_own_count() {
     let mut cluster = ahead_of_its_hosts(404);
-    cluster.members[3].change = Some(Box::new(|packet, _| packet.tether.as_mut().unwrap().setback = None));
-    cluster.run(150.0);
-    cluster.members[3].running = false;
-    cluster.run(400.0);
-    assert_eq!(joint_steps(&cluster), 0);
-
-    (cluster.members[3].change, cluster.members[3].running) = (None, true);
-    cluster.run(650.0);
+    cluster.run(200.0);
     assert_eq!(joint_steps(&cluster), 4);
-    let fields = decode(&cluster.delivered.last().unwrap().2).unwrap().tether.unwrap();
-    assert_eq!((fields.steps, fields.setback.unwrap().count), (0, 1));
+    let fields = decode(&cluster.delivered.last().unwrap().2).unwrap().tether;
+    assert_eq!((fields.steps, fields.setbacks), (0, 1));
 }
 
 /// A member that restarts while timestamps stand still raises its drift limit long before it has joined, and lowers it afterwards.
@@ -131,8 +101,7 @@ fn a_new_member_learns_of_a_setback() {
 #[test]
 fn a_false_setback_raises_no_limit() {
     let mut cluster = with_equal_os_clocks(4, 406);
-    let lie = SetbackFields { lead_ms: 60_000, ..SetbackFields::default() };
-    cluster.members[3].change = Some(Box::new(move |packet, _| packet.tether.as_mut().unwrap().setback = Some(lie)));
+    cluster.members[3].change = Some(Box::new(|packet, _| packet.tether.lead_ms = 60_000));
     cluster.restart(0, |_| {});
     for _ in 0..100 {
         cluster.run(0.05);
@@ -236,7 +205,7 @@ fn a_step_back_raises_the_drift_limit_until_the_new_epoch() {
 #[test]
 fn a_missed_step_back_by_an_hour_begins_a_new_epoch() {
     let mut cluster = with_equal_os_clocks(5, 413);
-    cluster.members[3].change = Some(Box::new(|packet, _| packet.tether.as_mut().unwrap().steps = 0));
+    cluster.members[3].change = Some(Box::new(|packet, _| packet.tether.steps = 0));
     cluster.members[4].running = false;
     order_step_to(&mut cluster, -HOUR);
     cluster.run(35.0);

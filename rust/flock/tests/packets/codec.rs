@@ -1,10 +1,10 @@
 //! Packets as bytes and as text.
 
-use super::samples::{KINDS, STATES, any_packet, of_minor, ring, sample};
+use super::samples::{KINDS, STATES, any_packet, ring, sample};
 use flocktime_flock::keyring::Keyring;
 use flocktime_flock::packet::{
-    Anchor, Echo, Kind, MAX_S, MAX_SIZE, MAX_TEXT, MAX_U, MAX_Y, Packet, Refusal, SIZE, decode, encode, from_text,
-    to_text,
+    Anchor, Echo, Kind, MAX_S, MAX_SIZE, MAX_TEXT, MAX_U, MAX_Y, MINOR, Packet, Refusal, SIZE, decode, encode,
+    from_text, to_text,
 };
 use proptest::prelude::*;
 
@@ -36,7 +36,8 @@ impl Seeded {
         let length = if shape & 3 == 3 { 168 } else { length };
         let mut bytes: Vec<u8> = (0..length).map(|_| self.next() as u8).collect();
         if shape & 1 == 1 {
-            let start = [b'f', b't', 1, (shape >> 8) as u8 & 1, (shape >> 16) as u8 & 3, (shape >> 24) as u8 & 7, 0];
+            let start =
+                [b'f', b't', 1, MINOR + ((shape >> 8) as u8 & 1), (shape >> 16) as u8 & 3, (shape >> 24) as u8 & 7, 0];
             let end = start.len().min(bytes.len());
             bytes[..end].copy_from_slice(&start[..end]);
         }
@@ -51,9 +52,10 @@ proptest! {
         let keyring = if keyed { ring(&[7, 8]) } else { Keyring::default() };
         let mut bytes = encode(&packet).unwrap();
         prop_assert_eq!(decode(&bytes), Ok(packet));
+        prop_assert_eq!(bytes[135] & 0b1100_0110, 0, "these flags would keep a member of 0.14.0 from stepping");
         keyring.seal(&mut bytes);
         let text = to_text(&bytes);
-        let has_step = packet.tether.is_some_and(|fields| fields.announcement.is_some());
+        let has_step = packet.tether.announcement.is_some();
         prop_assert_eq!(text.len(), if has_step { 246 } else { 224 });
         let mut buffer = [0; MAX_SIZE];
         let bytes = from_text(&text, &mut buffer).unwrap();
@@ -64,7 +66,7 @@ proptest! {
     #[test]
     fn any_bytes_can_be_decoded(mut bytes in prop::collection::vec(any::<u8>(), 0..400), framed in any::<bool>()) {
         if framed && bytes.len() >= 4 {
-            bytes[..4].copy_from_slice(b"ft\x01\x00");
+            bytes[..4].copy_from_slice(b"ft\x01\x03");
         }
         if let Ok(packet) = decode(&bytes) {
             let again = encode(&packet).unwrap();
@@ -92,30 +94,30 @@ fn random_bytes_are_no_packets() {
     assert!(framed > 10_000, "only {framed} had a valid frame");
 }
 
-/// A packet has 168 bytes; one of a higher minor version may have up to 256.
+/// A packet has 168 to 256 bytes.
 #[test]
 fn valid_lengths() {
     let packet = sample(Kind::Note);
-    for minor in 0..=255 {
+    for minor in MINOR..=255 {
         for length in 0..=400 {
             let mut bytes = encode(&packet).unwrap();
             bytes[3] = minor;
             bytes.resize(length, 0xa5);
-            let valid = length == SIZE || minor > 0 && (SIZE..=MAX_SIZE).contains(&length);
-            let expected = if valid { Ok(of_minor(packet, minor)) } else { Err(Refusal::Length) };
+            let expected = if (SIZE..=MAX_SIZE).contains(&length) { Ok(packet) } else { Err(Refusal::Length) };
             assert_eq!(decode(&bytes), expected, "minor {minor}, {length} bytes");
         }
     }
 }
 
-/// Another major version is reported as such, whatever its length.
+/// Another major version or a lower minor version is reported as such, whatever the packet's length.
 #[test]
-fn other_major_versions() {
-    for major in (0..=255).filter(|&major| major != 1) {
+fn unsupported_versions() {
+    let other_majors = (0..=255).filter(|&major| major != 1).map(|major| (major, MINOR));
+    for (major, minor) in other_majors.chain([(1, 0), (1, 1), (1, 2)]) {
         for length in [4, 5, 100, SIZE, MAX_SIZE, 1000] {
             let mut bytes = vec![0; length];
-            bytes[..4].copy_from_slice(&[b'f', b't', major, 0]);
-            assert_eq!(decode(&bytes), Err(Refusal::Version { major }));
+            bytes[..4].copy_from_slice(&[b'f', b't', major, minor]);
+            assert_eq!(decode(&bytes), Err(Refusal::Version { major, minor }));
         }
     }
     for magic in [*b"tf", *b"fT", *b"fu", [0, 0]] {
@@ -207,10 +209,10 @@ fn values_at_their_limits() {
     assert_eq!(decode(&bytes), Ok(bare));
 }
 
-/// Unused flags are ignored by the decoder and never written.
+/// Unused flags are ignored by the decoder and never written. Bits 4 and 5 are unused in a packet without a step.
 #[test]
 fn unused_flags_are_ignored() {
-    for bit in (1..8).chain(16..64) {
+    for bit in [1, 2, 4, 5, 6, 7] {
         assert_eq!(decode(&with(128, &(1_u64 << bit | 1).to_be_bytes())), Ok(sample(Kind::Request)));
         let not_yet = Packet { synchronised_once: false, ..sample(Kind::Request) };
         assert_eq!(decode(&with(128, &(1_u64 << bit).to_be_bytes())), Ok(not_yet));

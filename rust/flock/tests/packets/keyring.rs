@@ -1,8 +1,8 @@
 //! Keys and signatures.
 
-use super::samples::{KINDS, any_packet, of_minor, ring, sample};
+use super::samples::{KINDS, any_packet, ring, sample};
 use flocktime_flock::keyring::{Keyring, MAX_KEYS, MAX_SECRET, MIN_SECRET};
-use flocktime_flock::packet::{Kind, MAX_SIZE, Refusal, SIZE, decode, encode};
+use flocktime_flock::packet::{Kind, MAX_SIZE, MINOR, Refusal, SIZE, decode, encode};
 use proptest::prelude::*;
 
 /// An ordinary packet, signed.
@@ -35,8 +35,8 @@ fn change_every_bit(keyring: &Keyring, ids: &[u16], good: &[u8]) -> usize {
         let id = u16::from_be_bytes([bytes[6], bytes[7]]);
         let expected = match bit / 8 {
             0 | 1 => Refusal::Magic,
-            2 => Refusal::Version { major: bytes[2] },
-            3 if bytes[3] == 0 && bytes.len() > SIZE => Refusal::Length,
+            2 => Refusal::Version { major: bytes[2], minor: bytes[3] },
+            3 if bytes[3] < MINOR => Refusal::Version { major: 1, minor: bytes[3] },
             6 | 7 if id == 0 => Refusal::Unauthenticated,
             6 | 7 if !ids.contains(&id) => Refusal::UnknownKey { id },
             _ => Refusal::Forged,
@@ -53,11 +53,11 @@ fn no_changed_bit_is_accepted() {
     let keyring = ring(&ids);
     let changes: usize = KINDS.map(|kind| change_every_bit(&keyring, &ids, &signed(&keyring, kind))).iter().sum();
     assert_eq!(changes, 3 * 168 * 8);
-    change_every_bit(&keyring, &ids, &appended::<200>(&keyring, 1));
+    change_every_bit(&keyring, &ids, &appended::<200>(&keyring, MINOR + 1));
     change_every_bit(&keyring, &ids, &appended::<MAX_SIZE>(&keyring, 0xfe));
 }
 
-/// A truncated or extended packet is refused, also if its minor version allows the length.
+/// A truncated or extended packet is refused, even if a packet may have that length.
 #[test]
 fn other_lengths_are_refused() {
     let keyring = ring(&[1]);
@@ -66,12 +66,8 @@ fn other_lengths_are_refused() {
         for length in (0..=400).filter(|&length| length != SIZE) {
             let mut bytes = good.clone();
             bytes.resize(length, 0);
-            for minor in 0..3 {
-                bytes.get_mut(3).into_iter().for_each(|byte| *byte = minor);
-                let fits = minor > 0 && (SIZE..=MAX_SIZE).contains(&length);
-                let expected = if fits { Refusal::Forged } else { Refusal::Length };
-                assert_eq!(refusal(&keyring, &bytes), Some(expected), "{length} bytes of minor {minor}");
-            }
+            let expected = if (SIZE..=MAX_SIZE).contains(&length) { Refusal::Forged } else { Refusal::Length };
+            assert_eq!(refusal(&keyring, &bytes), Some(expected), "{length} bytes");
         }
     }
 }
@@ -80,13 +76,13 @@ fn other_lengths_are_refused() {
 #[test]
 fn higher_minor_versions_are_accepted() {
     let keyring = ring(&[5]);
-    let check = |bytes: &[u8]| assert_eq!(keyring.open(bytes), Ok((of_minor(sample(Kind::Note), bytes[3]), 5)));
-    check(&appended::<SIZE>(&keyring, 1));
-    check(&appended::<169>(&keyring, 1));
-    check(&appended::<216>(&keyring, 2));
+    let check = |bytes: &[u8]| assert_eq!(keyring.open(bytes), Ok((sample(Kind::Note), 5)));
+    check(&appended::<SIZE>(&keyring, MINOR + 1));
+    check(&appended::<169>(&keyring, MINOR + 1));
+    check(&appended::<216>(&keyring, MINOR + 2));
     check(&appended::<MAX_SIZE>(&keyring, 255));
     let open = Keyring::default();
-    assert_eq!(open.open(&appended::<200>(&open, 3)).map(|(packet, _)| packet), Ok(of_minor(sample(Kind::Note), 3)));
+    assert_eq!(open.open(&appended::<200>(&open, MINOR + 1)).map(|(packet, _)| packet), Ok(sample(Kind::Note)));
 }
 
 proptest! {

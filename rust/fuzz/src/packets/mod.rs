@@ -9,7 +9,7 @@
 
 mod flock;
 
-use flocktime_flock::packet::{self, MAX_SIZE, Packet, SIZE};
+use flocktime_flock::packet::{self, MAX_SIZE, SIZE};
 
 use flock::{Edit, Flock, MEMBERS};
 
@@ -73,8 +73,7 @@ fn check_round_trip(bytes: &[u8]) {
     assert_eq!(packet::from_text(&packet::to_text(bytes), &mut [0; MAX_SIZE]), Ok(bytes));
     let Ok(decoded) = packet::decode(bytes) else { return };
     let encoded = packet::encode(&decoded).expect("a decoded packet is valid");
-    // Minor version 0 is written as 1, in which the OS clock's offset is never ambiguous.
-    assert_eq!(packet::decode(&encoded), Ok(Packet { is_os_offset: true, ..decoded }));
+    assert_eq!(packet::decode(&encoded), Ok(decoded));
 }
 
 fn check_refusal(flock: &Flock, sender: usize, bytes: &[u8]) {

@@ -11,18 +11,17 @@ use flocktime_flock::packet::{self, MAX_SIZE};
 use lzma_rust2::{XzOptions, XzReader, XzWriter};
 
 const FILE: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/traffic.txt.xz");
-const EARLIER: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/traffic-0.6.0.txt.xz");
 
-fn recording(file: &str) -> String {
+fn recording() -> String {
     let mut text = String::new();
-    XzReader::new(File::open(file).unwrap(), false).read_to_string(&mut text).unwrap();
+    XzReader::new(File::open(FILE).unwrap(), false).read_to_string(&mut text).unwrap();
     text
 }
 
 /// Every call has the results that were recorded, byte for byte.
 #[test]
 fn every_call_has_the_recorded_results() {
-    let text = recording(FILE);
+    let text = recording();
     let (mut player, mut scenario) = (Player::default(), "");
     let mut lines = text.lines().enumerate().peekable();
     while let Some((number, call)) = lines.next() {
@@ -46,35 +45,6 @@ fn every_call_has_the_recorded_results() {
     }
 }
 
-/// The packets of an earlier release lead to the same verdicts, counters and corrections, apart from what [`may_differ`].
-#[test]
-fn earlier_traffic_is_still_accepted() {
-    let text = recording(EARLIER);
-    let (mut player, mut scenario) = (Player::default(), "");
-    let mut lines = text.lines().peekable();
-    while let Some(call) = lines.next() {
-        scenario = call.strip_prefix("scenario ").unwrap_or(scenario);
-        let mut recorded = Vec::new();
-        while let Some(line) = lines.next_if(|line| line.starts_with(' ')) {
-            recorded.push(&line[1..]);
-        }
-        let mut results = player.play(call);
-        recorded.retain(|result| !may_differ(scenario, result));
-        results.retain(|result| !may_differ(scenario, result));
-        assert_eq!(results, recorded, "scenario '{scenario}', after {call}");
-    }
-}
-
-/// Whether a result may differ from the result of 0.6.0.
-fn may_differ(scenario: &str, result: &str) -> bool {
-    match result.split(' ').next().unwrap() {
-        "send" | "header" => true,
-        "accepted" | "refused" => false,
-        // This scenario sets the OS clocks before the first vote. Members follow that change, but members of 0.6.0 ignored it.
-        _ => scenario == "anchors",
-    }
-}
-
 /// A result with the fields of its packet.
 fn readable(result: Option<&str>) -> String {
     let Some(result) = result else { return "nothing more".to_owned() };
@@ -89,7 +59,7 @@ fn readable(result: Option<&str>) -> String {
 /// The recording holds at least 10,000 packets, and every kind of packet, member state, verdict, counter, refusal and fault.
 #[test]
 fn the_recording_covers_everything() {
-    let text = recording(FILE);
+    let text = recording();
     let mut seen = BTreeSet::new();
     let mut packets = 0;
     for line in text.lines() {
