@@ -128,7 +128,8 @@ def test_host_page(file: Path, tmp_path: Path, capsys: pytest.CaptureFixture[str
         assert clock.node == last.node
         assert last < clock.now() < clock.now()
         assert clock.page is not None
-        assert clock.page.found in ("restarted", "attached"), "attached: its memory is in the file, and of this boot"
+        assert clock.page.found == "restarted"
+        assert path.stat().st_size == 12_288
     finally:
         if shared := records.memory(path):
             shared.unlink()
