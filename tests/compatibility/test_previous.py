@@ -254,7 +254,7 @@ def test_readings_of_the_os_clock() -> None:
 
 
 class EndsWithInvalidMessage(kafka_job.Broker):
-    """The invalid message advances only the log clock, so the two clocks in the metadata differ."""
+    """The invalid message advances the log clock, although it has no record."""
 
     def consume(self, count: int, timeout: float) -> list[SimpleNamespace]:
         messages = super().consume(count, timeout)
@@ -263,10 +263,10 @@ class EndsWithInvalidMessage(kafka_job.Broker):
         return messages
 
 
-def test_the_clocks_in_a_kafka_commit() -> None:
-    """The two clocks have the same places in the metadata as in the previous release."""
+def test_the_clock_in_a_kafka_commit() -> None:
+    """The log clock has the place in the metadata at which the previous release reads it."""
     broker = EndsWithInvalidMessage(end=6)
     with kafka_job.running(broker) as results, suppress(kafka_job.Drained):
         list(results)
     assert broker.commit["offset"] == 6
-    assert broker.commit["metadata"].split()[2:6] == ["1772366480000", "1772366500000", "0", "-1"]
+    assert broker.commit["metadata"].split()[3:6] == ["1772366500000", "0", "-1"]

@@ -116,7 +116,7 @@ def test_rows_from_before_the_option(open_site, orm):
 
 
 def test_a_peer_without_the_option_refuses(open_site, orm):
-    """Released versions read only format 1."""
+    """It would overwrite whole rows."""
     site = open_site(orm, "sqlite")
     site.create("Account")
     site.save("Account", id="a")

@@ -123,7 +123,7 @@ def test_short_metadata_keeps_its_meaning() -> None:
     for stored in ("flocktime/1 id 1", "flocktime/1 id 1 2 3 4", "flocktime/1 id 1 2 3 4 5 6 7 8"):
         metadata = OffsetMetadata.parse(stored, "")
         assert OffsetMetadata.parse(str(metadata), "") == metadata
-    assert OffsetMetadata.parse("flocktime/1 id 1 2 3 4 5 6", "") == OffsetMetadata("id", 1, 2, 3, 4, 5)
+    assert OffsetMetadata.parse("flocktime/1 id 1 2 3 4 5 6", "") == OffsetMetadata("id", 2, 3, 4, 5)
 
 
 @pytest.mark.parametrize(

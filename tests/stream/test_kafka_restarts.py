@@ -117,7 +117,7 @@ def test_an_unusable_message_moves_the_log_clock(value: Any) -> None:
     one = Partition(COUNTS, decode)
     *outcomes, point = one._feed(sent)
     assert [(pane.start, pane.index) for pane in panes_of(outcomes)] == [(0, 2)]
-    assert one._windows.metadata(point, "id")[:3] == ("id", 1_000, 30_000)
+    assert one._windows.metadata(point, "id")[:2] == ("id", 30_000)
     committed = CommittedOffset(2, None, OffsetMetadata.parse("flocktime/1 id 1000", ""))
     upgraded = started(Plan(COUNTS, decode, None, Limits()), Start(0, True, committed=committed))
     assert upgraded.feed(sent) == panes_of(outcomes)

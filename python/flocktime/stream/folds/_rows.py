@@ -2,7 +2,7 @@
 
 Python cannot order rows with missing values: a comparison with NaN is always false, and a comparison with ``None`` raises an
 exception. Here, a missing value loses against any other value in its position, in both ``min`` and ``max``. But ``None`` after
-equal values still raises, as for ``(1, None)`` and ``(1, 2)``, because programs can rely on getting that record in ``aside``.
+equal values still raises, as for ``(1, None)`` and ``(1, 2)``, as the docstring of ``min`` states.
 """
 
 from __future__ import annotations

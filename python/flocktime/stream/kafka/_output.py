@@ -17,14 +17,13 @@ class CommitPoint(NamedTuple):
 
     Attributes:
         position: The next offset to read.
-        clock, record_clock: As in ``OffsetMetadata``.
+        clock: As in ``OffsetMetadata``.
         message: The last message before the position, or ``None`` if no message was read.
         needed_ms: For sessions, the least timestamp of a message that a restart must replay.
     """
 
     position: int
     clock: int
-    record_clock: int
     message: Any
     needed_ms: int = 0
 

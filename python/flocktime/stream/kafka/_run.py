@@ -178,18 +178,15 @@ class PartitionRun:
     def metadata(self, point: CommitPoint, topic_id: str) -> OffsetMetadata | None:
         """Build the metadata to commit with a point, or return ``None`` if the partition has no log clock yet."""
         clock = point.clock
-        record_clock = point.record_clock
         if committed := self._start.metadata:
             # Never commit a lower log clock than before. The replay may have begun after the message that set the committed
             # clock.
             clock = max(clock, committed.clock)
-            record_clock = max(record_clock, committed.record_clock)
         if clock == NO_TIME:
             return None
         needs = self._marks.needs_at(point, clock)
         return OffsetMetadata(
             topic_id,
-            record_clock=max(0, record_clock),
             clock=clock,
             first_needed=needs.first_needed,
             before_ms=max(-1, needs.before_ms),
@@ -264,7 +261,7 @@ class PartitionRun:
 
     def _commit_point(self, position: int) -> CommitPoint:
         feed = self.feed
-        return new_tuple(CommitPoint, (position, feed.clock, feed.record_clock, feed.message, self._marks.needed_ms))
+        return new_tuple(CommitPoint, (position, feed.clock, feed.message, self._marks.needed_ms))
 
     # ``SessionRun`` overrides the following methods, and ``metadata``.
 
