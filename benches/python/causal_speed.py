@@ -120,7 +120,7 @@ def _through_buffer(steps: Iterable[object], messages: Sequence[Message], held: 
 
 def _holding(count: int) -> CausalBuffer:
     """A buffer with messages that wait for others of the timed logs."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     for number in range(1, count + 1):
         buffer.push(None, f"held#{number}", number, after=VersionVector({f"log/{number % LOGS}": MESSAGES + number}))
     return buffer
@@ -131,7 +131,7 @@ def _bytes_of_held() -> float:
     messages = [
         (f"held#{number}", number, VersionVector({f"lost/{number % LOGS}": number})) for number in range(1, 5001)
     ]
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     tracemalloc.start()
     for log, position, after in messages:
         buffer.push(None, log, position, after=after)

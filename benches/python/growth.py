@@ -47,7 +47,7 @@ def of_windows(stream: fs.Stream, window: Session | Sliding | Tumbling, times: I
 
 def of_passed_orders(orders: int) -> float:
     """The seconds of the longest call after so many orders have passed a blocked one, for each of them."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push(None, "orders#0", 1)
     blocked: Any = buffer.pop()
     for position in range(2, orders + 2):

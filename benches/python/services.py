@@ -76,7 +76,7 @@ def handled(sent: Sequence[Message], reader: int, slow: int | None = None) -> di
     It handles messages in parallel. The handler of the message ``slow`` takes ten seconds.
     """
     arrivals = sorted((each.arrives_s[reader], number) for number, each in enumerate(sent))
-    buffer, begun, finished = CausalBuffer(), dict[int, float](), list[tuple[float, int]]()
+    buffer, begun, finished = CausalBuffer(max_wait=30), dict[int, float](), list[tuple[float, int]]()
     deliveries = {}
     arrived = 0
     while arrived < len(arrivals) or finished:

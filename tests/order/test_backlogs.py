@@ -195,7 +195,7 @@ def test_a_kept_delivery_retains_no_later_messages(log: str) -> None:
     class Message:
         pass
 
-    buffer, alive = CausalBuffer(), weakref.WeakSet()
+    buffer, alive = CausalBuffer(max_wait=30), weakref.WeakSet()
     for position in range(1, 10):
         alive.add(message := Message())
         buffer.push(message, log, position)

@@ -27,7 +27,7 @@ from tests.tracing import count_steps
 
 def test_applied_is_below_every_open_message() -> None:
     """A log's own position stays behind its slowest lane, and the faster lanes have positions of their own."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     for position, lane in enumerate(["a#1", "a#2", "a#3", "a#2"], 1):
         buffer.push(position, lane, position)
     first, second, third = (take(buffer) for _ in range(3))
@@ -42,7 +42,7 @@ def test_applied_is_below_every_open_message() -> None:
 
 def test_a_push_after_done_keeps_the_waiting_messages() -> None:
     """A consumer that lags behind its log loses no message."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     for position in (1, 2, 3):
         buffer.push(position, "a", position)
     buffer.done(take(buffer))
@@ -52,7 +52,7 @@ def test_a_push_after_done_keeps_the_waiting_messages() -> None:
 
 def test_logs_may_skip_numbers() -> None:
     """A number that the log has passed counts as applied, because a log arrives in order."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("effect", "b", 1, after=past(a=6))
     buffer.push("a5", "a", 5)
     assert handle_all(buffer) == ["a5"]
@@ -63,7 +63,7 @@ def test_logs_may_skip_numbers() -> None:
 
 def test_earlier_messages_that_will_not_arrive() -> None:
     """``progress.advance`` releases what waits for them, also from another thread."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("effect", "b", 1, after=past(a=100))
     assert buffer.pop() is None
     Running(lambda: buffer.progress.advance("a", 100)).result()
@@ -74,7 +74,7 @@ def test_earlier_messages_that_will_not_arrive() -> None:
 
 def test_threads_wait_for_the_buffer() -> None:
     """``progress`` reports what was applied, not what was popped."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("x", "a#1", 5)
     delivery = take(buffer)
     waiting = Running(lambda: buffer.progress.wait_until(VersionVector({"a#1": 5, "a": 4}), TIMEOUT_S))
@@ -85,7 +85,7 @@ def test_threads_wait_for_the_buffer() -> None:
 
 def test_a_position_that_is_reached_as_a_wait_begins(monkeypatch: pytest.MonkeyPatch) -> None:
     """The waiting thread notices it, although it could not be woken yet."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("x", "a", 1)
     delivery, missing = take(buffer), buffer.progress.missing
     answers = [missing(past(a=1))] * 2
@@ -105,7 +105,7 @@ def test_a_position_that_is_reached_as_a_wait_begins(monkeypatch: pytest.MonkeyP
 
 def test_only_given_logs_are_waited_for() -> None:
     """A service that reads some of the logs does not wait for the others, and does not take their messages."""
-    buffer = CausalBuffer(logs=["a"])
+    buffer = CausalBuffer(max_wait=30, logs=["a"])
     assert buffer.push("x", "a#1", 1, after=VersionVector({"b": 5, "b#1": 6})) == "ready"
     with pytest.raises(ValueError, match="'b' is not among the logs"):
         buffer.push("y", "b", 1)
@@ -113,7 +113,7 @@ def test_only_given_logs_are_waited_for() -> None:
 
 def test_past_names_everything_before_a_message() -> None:
     """A message that is sent because of a delivery waits for it and its dependencies."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("x", "a#1", 5, after=past(b=3))
     buffer.progress.advance("b", 3)
     assert take(buffer).past == {"a#1": 5, "b": 3}
@@ -124,7 +124,7 @@ def test_past_names_everything_before_a_message() -> None:
 
 def test_a_message_does_not_wait_for_itself() -> None:
     """Claims to need itself, or a later message of its own log, are ignored."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     assert buffer.push("x", "a", 1, after=past(a=1)) == "ready"
     assert buffer.push("y", "b#1", 1, after=VersionVector({"b#1": 9, "b#2": 7, "b": 2})) == "ready"
 
@@ -241,7 +241,7 @@ def test_no_single_call_examines_all_that_have_waited() -> None:
     """Thousands of messages depend on the same one. They come at once, and no call takes longer than with hundreds."""
 
     def steps(count: int) -> int:
-        buffer = CausalBuffer()
+        buffer = CausalBuffer(max_wait=30)
         for number in range(count):
             buffer.push(number, f"b#{number}", number + 1, after=past(a=1))
         buffer.push("a", "a", 1)
@@ -258,7 +258,7 @@ def test_the_end_of_a_blocked_message_costs_the_same_however_many_have_passed() 
     """The position of its log jumps behind all of them in one step."""
 
     def steps(count: int) -> int:
-        buffer = CausalBuffer()
+        buffer = CausalBuffer(max_wait=30)
         buffer.push("blocked", "a#0", 1)
         blocked = take(buffer)
         for position in range(2, count + 1):
@@ -275,7 +275,7 @@ def test_many_dependencies_that_come_one_by_one() -> None:
     """A message looks at each of its dependencies once, not at all of them whenever one is applied."""
 
     def steps(count: int) -> int:
-        buffer, logs = CausalBuffer(), [f"log{number}" for number in range(count)]
+        buffer, logs = CausalBuffer(max_wait=30), [f"log{number}" for number in range(count)]
         buffer.push("last", "b", 1, after=VersionVector(dict.fromkeys(logs, 1)))
         return sum(count_steps(handle_all, buffer) for log in logs if buffer.push(log, log, 1) == "ready")
 
@@ -375,7 +375,7 @@ def test_a_log_that_waits_for_room_is_not_idle() -> None:
 
 def test_a_full_buffer_loses_nothing() -> None:
     """The error has the message. Later messages of the log are refused until it is pushed again."""
-    buffer = CausalBuffer(max_items=4)
+    buffer = CausalBuffer(max_wait=30, max_items=4)
     for position in (1, 2):
         buffer.push(position, "a", position, after=past(b=1))
     with pytest.raises(CausalBufferFull, match="2 messages are held, 2 of them from 'a'") as refusal:
@@ -393,7 +393,7 @@ def test_a_full_buffer_loses_nothing() -> None:
 
 def test_a_refused_message_may_be_skipped() -> None:
     """If the caller stores it elsewhere, ``progress.advance`` lets the log go on."""
-    buffer = CausalBuffer(max_items=2)
+    buffer = CausalBuffer(max_wait=30, max_items=2)
     buffer.push(1, "a", 1, after=past(b=1))
     with pytest.raises(CausalBufferFull):
         buffer.push(2, "a", 2)
@@ -425,7 +425,7 @@ def test_one_log_takes_half_of_the_places() -> None:
 
 def test_sizes_are_limited() -> None:
     """One log takes at most half of the bytes, and a larger message counts as half."""
-    buffer = CausalBuffer(max_bytes=100)
+    buffer = CausalBuffer(max_wait=30, max_bytes=100)
     assert buffer.push(1, "a", 1, after=past(x=1), size=10**9) == "held"
     assert buffer.stats().held_bytes == 50
     for log, size in [("a", 1), ("b", 51)]:
@@ -443,7 +443,7 @@ def test_sizes_are_limited() -> None:
 
 def test_messages_that_nobody_pops() -> None:
     """``max_items`` of them may be ready."""
-    buffer = CausalBuffer(max_items=3)
+    buffer = CausalBuffer(max_wait=30, max_items=3)
     for position in (1, 2, 3):
         buffer.push(position, f"a#{position}", position)
     with pytest.raises(CausalBufferFull, match="3 messages wait for pop"):
@@ -455,7 +455,7 @@ def test_messages_that_nobody_pops() -> None:
 def test_a_stuck_handler_stops_its_log_in_the_end(monkeypatch: pytest.MonkeyPatch) -> None:
     """The positions of the other lanes are remembered meanwhile, and their number is limited."""
     monkeypatch.setattr(causal_buffer, "MAX_FOLLOWING", 50)
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("stuck", "a#0", 1)
     stuck = take(buffer)
     for position in range(2, 51):
@@ -473,7 +473,7 @@ def test_released_messages_are_freed() -> None:
     class Letter:
         pass
 
-    buffer, letters = CausalBuffer(max_items=100), []
+    buffer, letters = CausalBuffer(max_wait=30, max_items=100), []
     for number in range(1, 3_001):
         letter = Letter()
         letters.append(weakref.ref(letter))
@@ -513,7 +513,7 @@ def test_messages_that_timed_out_are_forgotten() -> None:
 def test_a_restart_continues_from_saved_rows() -> None:
     """What was applied is a duplicate, everything else comes again, and dependencies on old messages are met."""
     rows = {"a": 3, "a#1": 5, "b": 7}
-    buffer = CausalBuffer(applied=VersionVector(rows))
+    buffer = CausalBuffer(max_wait=30, applied=VersionVector(rows))
     assert [buffer.push(n, f"a#{n % 2}", n) for n in (2, 3, 4, 5, 6, 7)] == [
         *["duplicate"] * 2,
         "ready",
@@ -528,7 +528,7 @@ def test_a_restart_continues_from_saved_rows() -> None:
 
 def test_lanes_that_were_applied_before_a_restart_complete_their_log() -> None:
     """If all that comes again was applied, the position of the log follows."""
-    buffer = CausalBuffer(applied=VersionVector({"a": 3, "a#1": 5}))
+    buffer = CausalBuffer(max_wait=30, applied=VersionVector({"a": 3, "a#1": 5}))
     buffer.push("x", "b", 1, after=past(a=5))
     assert buffer.push(5, "a#1", 5) == "duplicate"
     assert handle_all(buffer) == ["x"]
@@ -540,14 +540,14 @@ def test_positions_of_other_integer_types() -> None:
     class Offset(int):
         pass
 
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     assert buffer.push("x", "a", Offset(7)) == "ready"
     assert buffer.push("x", "a", 7) == "duplicate"
 
 
 def test_another_thread_advances_meanwhile() -> None:
     """A position that another thread advances while the buffer changes it does not go back."""
-    buffer, advanced = CausalBuffer(), list[bool]()
+    buffer, advanced = CausalBuffer(max_wait=30), list[bool]()
 
     class Interrupted(dict[str, int]):
         """Lets the other thread run between the look at a position and its change."""
@@ -568,7 +568,7 @@ def test_another_thread_advances_meanwhile() -> None:
 
 def test_done_is_called_once() -> None:
     """A second call, and a delivery of another buffer, are errors and change nothing."""
-    buffer, other = CausalBuffer(), CausalBuffer()
+    buffer, other = CausalBuffer(max_wait=30), CausalBuffer(max_wait=30)
     for each in (buffer, other):
         each.push("x", "a", 1)
     delivery, foreign = take(buffer), take(other)
@@ -596,15 +596,15 @@ def test_done_is_called_once() -> None:
         (lambda buffer: buffer.push("x", "a", 1, size=1.5), TypeError, "size must"),
         (lambda buffer: buffer.push("x", "lanes", 9), ValueError, "use the lane 'lanes#'"),
         (lambda buffer: buffer.push("x", "plain#1", 9), ValueError, "mixes messages with and without a lane"),
-        (lambda buffer: CausalBuffer(applied={"a": 1}), TypeError, "applied must be a VersionVector"),
+        (lambda buffer: CausalBuffer(max_wait=30, applied={"a": 1}), TypeError, "applied must be a VersionVector"),
         (lambda buffer: CausalBuffer(max_wait=-1), ValueError, "max_wait must"),
-        (lambda buffer: CausalBuffer(max_items=1), ValueError, "max_items must"),
-        (lambda buffer: CausalBuffer(max_bytes=1.5), TypeError, "max_bytes must"),
+        (lambda buffer: CausalBuffer(max_wait=30, max_items=1), ValueError, "max_items must"),
+        (lambda buffer: CausalBuffer(max_wait=30, max_bytes=1.5), TypeError, "max_bytes must"),
     ],
 )
 def test_invalid_arguments(call: Callable[[Any], Any], error: type[Exception], says: str) -> None:
     """Each is refused with a message that names it, and the buffer goes on as if nothing had happened."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push("x", "lanes#1", 1)
     buffer.push("x", "plain", 1)
     before = (buffer.stats(), buffer.applied)

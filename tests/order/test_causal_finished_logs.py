@@ -15,7 +15,7 @@ def without_logs():
 
 
 def buffer_that_has_applied(logs):
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     for log in logs:
         buffer.push(None, log, 1)
         buffer.done(buffer.pop())
@@ -29,7 +29,7 @@ def test_the_recipe_frees_the_memory_of_finished_logs(without_logs):
     try:
         buffer = buffer_that_has_applied(f"order-{number}" for number in range(count))
         before, _ = tracemalloc.get_traced_memory()
-        buffer = without_logs(buffer, {f"order-{number}" for number in range(1, count)})
+        buffer = without_logs(buffer, {f"order-{number}" for number in range(1, count)}, max_wait=30)
         gc.collect()
         after, _ = tracemalloc.get_traced_memory()
     finally:

@@ -13,7 +13,7 @@ from tests.reach import sometimes
 
 def test_a_skipped_message_is_delivered_late_and_once(caplog):
     """What the saved rows cover is a duplicate. The others are marked, and one warning names the remedy."""
-    buffer = CausalBuffer(applied=VersionVector({"a#1": 1, "a#2": 2}))
+    buffer = CausalBuffer(max_wait=30, applied=VersionVector({"a#1": 1, "a#2": 2}))
     found = []
     for position in (5, 6, 2, 4, 3, 5, 3, 4):
         buffer.push(position, f"a#{position}", position)
@@ -31,7 +31,7 @@ def test_a_skipped_message_is_delivered_late_and_once(caplog):
 @pytest.mark.parametrize("is_handled", [False, True])
 def test_a_message_cannot_follow_a_later_one_of_its_lane(lane, is_handled):
     """Its saved position would go back. The error comes for each attempt, and the log goes on."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push(5, lane, 5)
     found = handle_all(buffer) if is_handled else []
     for _ in range(2):
@@ -43,7 +43,7 @@ def test_a_message_cannot_follow_a_later_one_of_its_lane(lane, is_handled):
 
 def test_a_forgotten_lane_may_have_passed_the_message():
     """The buffer no longer knows the position of the lane, so it does not risk the lane's order."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     for position in range(2, 5_000):
         buffer.push(position, f"a#{position}", position)
         handle_all(buffer)
@@ -53,7 +53,7 @@ def test_a_forgotten_lane_may_have_passed_the_message():
 
 def test_a_late_message_waits_and_holds_the_mark_back():
     """It follows its own dependencies, and the position of its log does not pass it meanwhile."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     buffer.push(5, "a#5", 5)
     buffer.push(9, "a#9", 9)
     assert buffer.push(7, "a#7", 7, after=past(b=1)) == "held"
@@ -66,7 +66,7 @@ def test_a_late_message_waits_and_holds_the_mark_back():
 
 def test_a_late_message_without_room_can_come_again():
     """Its refusal neither loses it nor stops the log."""
-    buffer = CausalBuffer(max_items=2)
+    buffer = CausalBuffer(max_wait=30, max_items=2)
     buffer.push(5, "a#5", 5, after=past(b=1))
     with pytest.raises(CausalBufferFull):
         buffer.push(3, "a#3", 3, after=past(b=1))
@@ -77,7 +77,7 @@ def test_a_late_message_without_room_can_come_again():
 def test_real_gaps_and_replays_are_silent(caplog):
     """A compacted log is replayed from its start after a restart, and again after a reconnection."""
     positions = [3, 4, 10, 11, 20, 30]
-    buffer = CausalBuffer(applied=VersionVector({"a": 10, "a#0": 20}))
+    buffer = CausalBuffer(max_wait=30, applied=VersionVector({"a": 10, "a#0": 20}))
     found = []
     for position in positions + positions[2:]:
         buffer.push(position, f"a#{position % 2}", position)
@@ -88,7 +88,7 @@ def test_real_gaps_and_replays_are_silent(caplog):
 @pytest.mark.parametrize("rows", [{"a": 6}, {"a#1": 6}])
 def test_a_gap_before_a_restart_is_reported(rows, caplog):
     """The saved position has passed the message, so the buffer cannot know whether it was handled."""
-    buffer = CausalBuffer(applied=VersionVector(rows))
+    buffer = CausalBuffer(max_wait=30, applied=VersionVector(rows))
     buffer.push(7, "a#1", 7)
     assert buffer.push(3, "a#1", 3) == "duplicate"
     assert "cannot tell whether it was ever handled" in caplog.text
@@ -97,23 +97,25 @@ def test_a_gap_before_a_restart_is_reported(rows, caplog):
 @pytest.mark.parametrize("lane", ["a", "a#1"])
 def test_a_redelivery_before_any_new_message_is_reported(lane, caplog):
     """Unlike a replay, it does not pass through the saved position."""
-    buffer = CausalBuffer(applied=VersionVector({"a": 6}))
+    buffer = CausalBuffer(max_wait=30, applied=VersionVector({"a": 6}))
     assert [buffer.push(position, lane, position) for position in (2, 3, 7)] == ["duplicate", "duplicate", "ready"]
     (warning,) = caplog.messages
     assert "position 3 of 'a' after position 6. It counts as a duplicate, but the buffer cannot tell" in warning
 
 
 def test_gaps_take_bounded_memory(monkeypatch, caplog):
-    """The latest gaps are remembered. A message from an older gap is reported."""
+    """The latest gaps are remembered. A message from an older gap is refused, or reported if its lane has passed it."""
     monkeypatch.setattr(delivery, "MAX_GAPS", 10)
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
     for position in range(2, 202, 2):
         buffer.push(position, "a#0", position)
         handle_all(buffer)
         assert len(buffer._logs["a"]._gaps) <= 40
     assert buffer.push(181, "a#1", 181) == "ready"
     assert take(buffer).late
-    assert buffer.push(101, "a#2", 101) == "duplicate"
+    with pytest.raises(ValueError, match=r"position 101 of 'a#2' was never handled.*one cursor"):
+        buffer.push(101, "a#2", 101)
+    assert buffer.push(101, "a#0", 101) == "duplicate"
     assert "cannot tell whether it was ever handled" in caplog.text
 
 
@@ -122,7 +124,7 @@ def test_any_order_handles_or_refuses_each_message_once(rng: Random):
     for _ in range(200):
         lanes = {position: f"a#{rng.randrange(12)}" for position in rng.sample(range(1, 40), 25)}
         arrivals = sorted(2 * [*lanes], key=lambda position: position + rng.choice([0, 0, 0, 8, 40]))
-        buffer, handled, refused = CausalBuffer(), [], set()
+        buffer, handled, refused = CausalBuffer(max_wait=30), [], set()
         for position in arrivals:
             try:
                 buffer.push(position, lanes[position], position)

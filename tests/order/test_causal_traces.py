@@ -71,7 +71,7 @@ def test_real_logs_in_any_interleaving(name: str, rng: Random, request: pytest.F
     """No message is delivered before its causes, none is lost, and none is delivered twice."""
     messages = messages_of(name)
     for _ in range(1_000 if request.config.getoption("--campaign") else 3):
-        buffer, handled = CausalBuffer(max_items=2 * len(messages)), set[int]()
+        buffer, handled = CausalBuffer(max_wait=30, max_items=2 * len(messages)), set[int]()
 
         def handle(delivery: Delivery, buffer: CausalBuffer = buffer, handled: set[int] = handled) -> None:
             assert delivery.message not in handled

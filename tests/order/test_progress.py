@@ -147,7 +147,7 @@ def test_lanes_that_their_log_has_passed_are_forgotten() -> None:
 
 def test_no_single_call_looks_at_all_lanes() -> None:
     """Lanes that pass a blocked log are forgotten later, a few in each call, by ``Progress`` and ``CausalBuffer``."""
-    applied, buffer = Progress(), CausalBuffer()
+    applied, buffer = Progress(), CausalBuffer(max_wait=30)
     buffer.push("blocked", "a#0", 1)
     blocked = buffer.pop()
     assert blocked

@@ -74,7 +74,7 @@ def merged_feeds(random: Random, _: Path) -> None:
 
 def applied_positions(random: Random, _: Path) -> None:
     """What was applied stays applied, whichever thread advances a log, and all waits end."""
-    buffer = CausalBuffer()
+    buffer = CausalBuffer(max_wait=30)
 
     def deliver() -> None:
         for position in range(1, 10 * EVENTS):

@@ -370,6 +370,7 @@ def causal_buffer(buffer: CausalBuffer, past: VersionVector) -> None:
     assert_type(buffer.progress, Progress)
     assert_type(buffer.due, float | None)
     assert_type(buffer.stats(), CausalBufferStats)
+    CausalBuffer(max_wait=None)
     CausalBuffer(past)  # type: ignore[call-arg]
 
 

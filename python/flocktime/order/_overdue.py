@@ -7,12 +7,20 @@ from __future__ import annotations
 
 from collections.abc import Mapping
 from datetime import timedelta
-from typing import NamedTuple
+from math import inf
+from typing import Final, NamedTuple
 
+from flocktime._common.errors import short_repr
+from flocktime._common.log import logger
 from flocktime.order._backlog import longest_wait, on_schedule_until, warn_of_extended_wait
 from flocktime.order.delivery import Delivery, Log
 from flocktime.order.held import Held, Waits
 from flocktime.order.version_vector import MAX_POSITION, covers, log_of
+
+#: With ``max_wait=None``, the buffer warns once a message has been held for this many seconds.
+WARN_AFTER_S: Final = 30.0
+#: The minimum number of seconds between two such warnings of one buffer.
+WARN_EVERY_S: Final = 300.0
 
 
 class Release(NamedTuple):
@@ -23,8 +31,38 @@ class Release(NamedTuple):
     missing: dict[str, int]
 
 
+class HoldPolicy:
+    """The policy for ``max_wait=None``. It never releases a message, and warns for as long as any message is overdue."""
+
+    def __init__(self, waits: Waits) -> None:
+        self._waits = waits
+        self._next_warning = -inf
+
+    def decide(self, delivery: Delivery, _ends: dict[Delivery, Delivery], now: float) -> Release | None:
+        """Warn that ``delivery`` is still held, unless there was a recent warning. Restart its timer, and release nothing."""
+        held = delivery._held
+        if held is None or held.due > now:  # A message can have several timers, and only the latest counts.
+            return None
+        if now >= self._next_warning:
+            name, position = held.unmet[-1]
+            logger().warning(
+                "CausalBuffer has held position %d of %s for %.0f s, because it needs position %d of %s. "
+                "With max_wait=None, the message and the rest of its lane wait for as long as it takes. "
+                "Check that this dependency is pushed and marked as done. "
+                "If it is lost, skip it with progress.advance(), which also discards earlier messages that have not arrived.",
+                delivery.position,
+                short_repr(delivery.log),
+                now - held.since,
+                position,
+                short_repr(name),
+            )
+            self._next_warning = now + WARN_EVERY_S
+        self._waits.postpone(held, self._next_warning)
+        return None
+
+
 class OverduePolicy:
-    """Decides about the overdue messages of one ``CausalBuffer``.
+    """Decides about the overdue messages of a ``CausalBuffer`` whose ``max_wait`` is a duration.
 
     The policy reads the buffer's dictionaries, which ``CausalBuffer.__init__`` describes. It changes only what held messages wait
     for, and until when.

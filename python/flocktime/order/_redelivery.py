@@ -3,6 +3,8 @@
 Usually the message is a duplicate. But a broker that redelivers unacknowledged messages sends them after newer ones, and until
 then their positions look like a gap in the log. The buffer remembers gaps instead of waiting for them, because the gaps of a
 compacted topic never fill.
+
+The message can also be new although its position is not, because the program numbers each lane separately.
 """
 
 from __future__ import annotations
@@ -54,15 +56,40 @@ def end_replay(origin: Log) -> None:
     origin.replayed = 0
 
 
+def check_lane(lane: str, position: int, origin: Log, lane_bound: int) -> None:
+    """Raise an error if the log has passed ``position``, but ``lane`` provably never had that position.
+
+    ``lane_bound`` is at least the greatest position that the lane ever had.
+    """
+    owner = origin.owners.get(position)
+    if owner == lane:
+        return
+    if owner is None:
+        if position <= max(lane_bound, origin.declared):
+            return
+        if not origin.remembers(position):  # The position may also lie in a forgotten gap.
+            raise _out_of_order(lane, position, origin.arrived)
+    other = "another lane" if owner is None else short_repr(owner)
+    raise ValueError(
+        f"position {position} of {short_repr(lane)} was already pushed in {other}, so this message is not a duplicate. "
+        f"All lanes of {short_repr(origin.name)} share one sequence of positions. Pass the position in the whole log. "
+        f"If your messages are numbered per key, make each key a log, such as {short_repr(lane.replace('#', '-'))}"
+    )
+
+
 def check_late(lane: str, position: int, origin: Log, lane_position: int) -> None:
     """Check a late message that was never handled. Raise an error if its lane is already past ``position``, or else warn."""
     # An out-of-order delivery would set the lane's saved position back. After a restart, later messages would be handled twice.
     if position < lane_position:
-        raise ValueError(
-            f"position {position} of {short_repr(lane)} was never handled, but arrived after position {lane_position}, "
-            f"so it cannot be delivered in order. Handle or store this message yourself. {REMEDY}"
-        )
+        raise _out_of_order(lane, position, lane_position)
     _warn_once(origin, position, "It is delivered with late=True, possibly after messages that depend on it")
+
+
+def _out_of_order(lane: str, position: int, later: int) -> ValueError:
+    return ValueError(
+        f"position {position} of {short_repr(lane)} was never handled, but arrived after position {later}, "
+        f"so it cannot be delivered in order. Handle or store this message yourself. {REMEDY}"
+    )
 
 
 def _warn_once(origin: Log, position: int, consequence: str) -> None:

@@ -17,6 +17,9 @@ NOTHING: Final = VersionVector()
 #: when a new gap opens and the log already has at least ``2 * MAX_GAPS``. A late message splits its gap into two gaps, which both
 #: count even if they are empty.
 MAX_GAPS: Final = 5_000
+#: A log remembers the lanes of its first ``MAX_OWNERS`` messages, and of about as many messages that are replayed after a
+#: restart. The first messages matter most: if lanes are numbered per key, each new key repeats the lowest positions.
+MAX_OWNERS: Final = 100
 
 
 class Delivery:
@@ -88,6 +91,9 @@ class Log:
         name: its name.
         has_lanes: whether its messages have lanes.
         arrived: the greatest position that has arrived, was restored, or was passed to ``progress.advance``.
+        declared: the greatest position that was restored, or that ``progress.advance`` has skipped. A position up to here need
+            not have arrived in any lane.
+        owners: the lanes of some positions (see ``MAX_OWNERS``). This attribute is set only if the log has lanes.
         expected: the greatest position that may be pushed next. It is normally ``MAX_POSITION``. If the full buffer rejects
             the log's next message, ``expected`` becomes that message's position, so that no later message can overtake it.
         held: how many of its messages wait for others.
@@ -108,6 +114,7 @@ class Log:
         "_known_from",
         "_last",
         "arrived",
+        "declared",
         "expected",
         "first",
         "has_lanes",
@@ -115,6 +122,7 @@ class Log:
         "held_bytes",
         "moved_at",
         "name",
+        "owners",
         "replayed",
         "standstill",
         "start",
@@ -124,7 +132,9 @@ class Log:
     def __init__(self, name: str, has_lanes: bool, arrived: int) -> None:
         self.name = name
         self.has_lanes = has_lanes
-        self.arrived = self.start = arrived
+        self.arrived = self.start = self.declared = arrived
+        if has_lanes:
+            self.owners: dict[int, str] = {}
         self.expected = MAX_POSITION
         self.held = self.held_bytes = self.replayed = self._count = 0
         self.first: Delivery | None = None
@@ -172,6 +182,11 @@ class Log:
             self._gaps += self.arrived + 1, position
         self.arrived, self.expected = position, MAX_POSITION
 
+    def note_replay(self, lane: str, position: int) -> None:
+        """Remember the lane of a message that was applied before it arrived, if there is room."""
+        if len(self.owners) < 2 * MAX_OWNERS:
+            self.owners[position] = lane
+
     def append(self, delivery: Delivery) -> None:
         """Record the arrival of a message with a lane, and insert it into the list of unapplied messages by position."""
         earlier, later = self._last, None
@@ -180,6 +195,8 @@ class Log:
             earlier, later = None, self.first
             while later and later.position < delivery.position:
                 earlier, later = later, later._later
+        if self._count < MAX_OWNERS:
+            self.owners[delivery.position] = delivery.log
         self.arrive(delivery.position)
         delivery._earlier, delivery._later = earlier, later
         if earlier:

@@ -8,7 +8,7 @@ from itertools import chain
 from flocktime.order import VersionVector
 from tests.order.causal_explorer.scenarios import MAX_BACKLOG_WAIT, MAX_WAIT, SIZE, has_true_dependencies
 from tests.order.causal_explorer.snapshots import snapshot
-from tests.order.causal_explorer.world import PAYLOAD, Delivered, Drained, Pushed, Waited
+from tests.order.causal_explorer.world import PAYLOAD, Delivered, Drained, Misnumbered, Pushed, Stalled, Waited
 
 _PROMISES = []
 
@@ -47,6 +47,11 @@ def a_rejected_message_is_not_overtaken(_world, pushed):
     return pushed.rejected in (None, pushed.name) or pushed.result in ("full", "duplicate")
 
 
+@checked_after(Misnumbered)
+def a_position_of_another_lane_is_refused(_world, misnumbered):
+    return misnumbered.is_refused
+
+
 @checked_after(Delivered)
 def a_message_is_delivered_once(_world, delivered):
     return delivered.former_state == "pushed"
@@ -75,6 +80,11 @@ def an_effect_follows_its_causes_or_lists_them_as_missing(world, delivered):
 @checked_after(Delivered)
 def missing_needs_a_timeout(world, delivered):
     return not delivered.delivery.missing or world.now >= MAX_WAIT
+
+
+@checked_after(Delivered)
+def without_a_limit_nothing_is_missing(world, delivered):
+    return world.condition.max_wait is not None or not delivered.delivery.missing
 
 
 @checked_after(Delivered)
@@ -126,6 +136,8 @@ def nothing_is_released_before_due(_world, waited):
 
 @checked_after(Waited)
 def the_consumer_finishes(world, waited):
+    if world.condition.max_wait is None:
+        return True  # A lost cause blocks this consumer. See ``true_dependencies_never_stall``.
     return waited.due is not None and waited.due <= len(world.messages) * MAX_BACKLOG_WAIT
 
 
@@ -133,6 +145,12 @@ def the_consumer_finishes(world, waited):
 def true_dependencies_need_no_timeout(world, waited):
     all_causes_arrive = has_true_dependencies(world.history) and not world.those("gone")
     return not (waited.was_idle and all_causes_arrive)
+
+
+@checked_after(Stalled)
+def true_dependencies_never_stall(world, _):
+    """Even a full buffer has room for the message that all others wait for."""
+    return not has_true_dependencies(world.history)
 
 
 @checked_after(object)

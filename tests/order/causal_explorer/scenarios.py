@@ -31,6 +31,7 @@ class Condition(NamedTuple):
     disturbances: tuple[str, ...] = ()
     max_items: int = 100
     max_bytes: int = 100 * SIZE
+    max_wait: int | None = MAX_WAIT
 
 
 CONDITIONS = {
@@ -44,6 +45,8 @@ CONDITIONS = {
     "skip": Condition(("skip",)),
     "announcement": Condition(("announce",)),
     "skip in lane": Condition(("skip_in_lane",)),
+    "no limit": Condition(("timeout",), max_items=2, max_wait=None),
+    "wrong lane": Condition(("misnumber",)),
 }
 #: Only the campaign explores these conditions, and only for ``HISTORIES``.
 LONG_CONDITIONS = {

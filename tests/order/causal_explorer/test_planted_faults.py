@@ -29,6 +29,9 @@ FAULTS = {
         "redelivery", "_is_duplicate", "self._lane_position(log, origin)", "0"
     ),
     "an_effect_follows_its_causes_or_lists_them_as_missing": Fault("timeout", "_go_without", "_of(missing)", "_of({})"),
+    "a_position_of_another_lane_is_refused": Fault("wrong lane", "_check_lane", "position <= max(", "0 <= max("),
+    "without_a_limit_nothing_is_missing": Fault("no limit", "__init__", "if max_wait is None:", "if False:"),
+    "true_dependencies_never_stall": Fault("no limit", "push", "len(self._ready) >= self._max_items", "self._held"),
     "a_missed_cause_is_late": Fault("timeout", "pop", "delivery.late = True", "pass"),
     "a_message_with_nothing_to_wait_for_is_delivered": Fault("plain", "_reach", "<= position", "< position"),
     "the_consumer_finishes": Fault("plain", "_hold", "self._waits.time(held)", "pass"),

@@ -6,7 +6,7 @@ The world uses only the buffer's public API, and judges nothing. A step returns 
 from typing import NamedTuple
 
 from flocktime.order import CausalBuffer, CausalBufferFull, Delivery, VersionVector
-from tests.order.causal_explorer.scenarios import MAX_BACKLOG_WAIT, MAX_WAIT, SIZE, has_true_dependencies, log_of, parse
+from tests.order.causal_explorer.scenarios import MAX_BACKLOG_WAIT, SIZE, has_true_dependencies, log_of, parse
 
 #: Each pushed object contains this text, so that a search of the buffer's memory can find it.
 PAYLOAD = "payload"
@@ -21,6 +21,11 @@ class Pushed(NamedTuple):
     rejected: str | None
 
 
+class Misnumbered(NamedTuple):
+    #: Whether ``push`` raised ``ValueError``.
+    is_refused: bool
+
+
 class Delivered(NamedTuple):
     name: str
     former_state: str
@@ -29,6 +34,10 @@ class Delivered(NamedTuple):
 
 class Drained:
     """``pop`` has returned ``None``."""
+
+
+class Stalled:
+    """With ``max_wait=None``, the consumer has nothing to do, although messages are left."""
 
 
 class Waited(NamedTuple):
@@ -74,6 +83,8 @@ class World:
             moves.append(("pop",))
         if moves:
             return moves + [move for move in self._disturbances() if move[0] in self.allowed]
+        if self.condition.max_wait is None:
+            return [("stall",)] if self.those("unread", "pushed") and not self.is_stalled else []
         return [("sleep",)] if self.those("unread", "withheld", "pushed") else []
 
     def _disturbances(self):
@@ -83,6 +94,8 @@ class World:
             yield ("timeout",)
         for name in self.those("pushed", "handling", "stored"):
             yield "duplicate", name
+            for lane in self._other_lanes(name):
+                yield "misnumber", name, lane
         for name in self.those("pushed", "handling"):
             yield "announce", name
         for head, *rest in filter(None, self.queues.values()):
@@ -94,6 +107,10 @@ class World:
             elif rest and self.state[head] == "unread":
                 yield "withhold", head
                 yield "delete", head
+
+    def _other_lanes(self, name):
+        own = self.messages[name]
+        return sorted({other.lane for other in self.messages.values() if other.log == own.log} - {own.lane})
 
     def step(self, method, *arguments):
         if method in self.allowed:
@@ -160,6 +177,12 @@ class World:
         """The consumer has nothing to do until ``due``."""
         return self.timeout()._replace(was_idle=True)
 
+    def stall(self):
+        """The consumer has nothing to do, and no timeout will change that. It calls ``pop`` a day later."""
+        self.now += 86_400
+        self.is_stalled = True
+        return Stalled()
+
     # The methods below are the disturbances.
 
     def timeout(self):
@@ -175,6 +198,14 @@ class World:
         """The broker sends a message again."""
         return self._offer(name)
 
+    def misnumber(self, name, lane):
+        """A new message of another lane has the same position as this message."""
+        try:
+            self.buffer.push("misnumbered", lane, self.messages[name].position, now=self.now)
+        except ValueError:
+            return Misnumbered(is_refused=True)
+        return Misnumbered(is_refused=False)
+
     def overtake(self, name):
         """The consumer does not pause after a rejection, and pushes the log's next message."""
         return self._offer(name)
@@ -189,13 +220,14 @@ class World:
         """Start a new consumer, which reads each log from its saved position."""
         self.buffer = CausalBuffer(
             applied=VersionVector(sorted(self.rows.items())),
-            max_wait=MAX_WAIT,
-            max_backlog_wait=MAX_BACKLOG_WAIT,
+            max_wait=self.condition.max_wait,
+            max_backlog_wait=None if self.condition.max_wait is None else MAX_BACKLOG_WAIT,
             max_items=self.condition.max_items,
             max_bytes=self.condition.max_bytes,
         )
         self.now = 0
         self.is_drained = True
+        self.is_stalled = False
         self.handling = {}
         self.rejected = {}
         self.paused = set()
