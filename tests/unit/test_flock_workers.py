@@ -1,4 +1,4 @@
-"""A forked worker that leaves the flock says so once."""
+"""A forked worker that leaves the flock says so once, and does not fall back to a wrong OS clock."""
 
 from __future__ import annotations
 
@@ -12,8 +12,11 @@ import pytest
 
 from flocktime import Clock, EventBuffer, Flock
 from flocktime.integrations.logging import EventBufferHandler, TimestampHandler, stamp_logs
+from flocktime.testing import SkewedSource
 from tests.interpreters import run_python
 from tests.processes.children import forked
+from tests.unit.flocks import HOUR_S, ROUND_S, TIMEOUT_S, flocks, is_right, together
+from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")]
 
@@ -76,6 +79,27 @@ def test_workers_that_lose_nothing(has_page: bool, tmp_path: Path, caplog: pytes
 
     with Flock(page=tmp_path / "page") if has_page else Flock(steer=False) as flock:
         assert forked([work], tmp_path) == [False]
+
+
+@pytest.mark.parametrize("skew_s", [HOUR_S, -2])
+def test_a_worker_avoids_a_wrong_os_clock(skew_s: float, tmp_path: Path) -> None:
+    """The worker continues the flock's time. Once the OS clock was right, the worker follows it again."""
+    source = SkewedSource(skew_s)
+
+    def work() -> bool:
+        was_right = is_right(flock.clock)
+        source.set_wall(0.02 - skew_s)
+        until(lambda: abs(flock.status().time_us - source() // 1000) < 1000)
+        source.set_wall(HOUR_S)
+        until(lambda: not is_right(flock.clock))
+        return was_right
+
+    with flocks(3) as members:
+        together(members)
+        peers = [str(each.address) for each in members]
+        with Flock("127.0.0.1:0", peers, round=ROUND_S, source=source, until_ready="raise") as flock:
+            flock.ready(TIMEOUT_S)
+            assert forked([work], tmp_path) == [True]
 
 
 def test_starting_a_program_logs_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:

@@ -42,7 +42,7 @@ def logger(name: str = "flocktime") -> Logger:
 def log_fork() -> None:
     """Called by the compiled backend when a forked child first uses the clock of a flock without a host page."""
     logger().warning(
-        "process %d was forked from a flock member, so its clock has left the flock and follows the OS clock. To share the "
-        "flock's time with forked workers, use Flock(..., page=PATH). Or create a Flock with its own port after the fork",
+        "process %d was forked from a flock member, so its clock has left the flock and is no longer synchronised. To share "
+        "the flock's time with forked workers, use Flock(..., page=PATH). Or create a Flock with its own port after the fork",
         os.getpid(),
     )

@@ -147,7 +147,8 @@ impl PySkewedSource {
 /// The time of a flock, as a source for clocks.
 ///
 /// If the flock member has a host page, this is the same source that the page's clock reads. Without a host page, this source
-/// falls back to its base source (normally the OS clock) before the flock has synchronised, and also in a forked child.
+/// falls back to its base source (normally the OS clock) before the flock has synchronised, and in a forked child if that
+/// clock is right.
 ///
 /// Calling the source returns nanoseconds since 1970. The call raises ``NotReady`` if the flock is still waiting to synchronise
 /// and is configured to refuse timestamps until then.

@@ -1,6 +1,7 @@
 //! [`SteeredSource`]: a source that follows the time of a flock.
 
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use crate::discipline::Discipline;
 use crate::fork;
@@ -40,6 +41,8 @@ const HOLDOVER: u64 = 8;
 const NONE: u64 = u64::MAX;
 /// The bit of [`Guidance::limit_word`] that stores `raises_limit`.
 const RAISES_LIMIT: u64 = 1 << 63;
+/// The assumed error of a rate that the flock has corrected, in parts per billion. NTP assumes the same for its own clocks.
+const CORRECTED_DRIFT_PPB: u64 = 15_000;
 
 impl Guidance {
     /// The length of [`Guidance::to_words`].
@@ -95,26 +98,39 @@ impl Guidance {
 
 /// Holds the current guidance. One flock member publishes it, and any number of [`SteeredSource`]s follow it.
 ///
-/// A `Steering` that was inherited through a fork has no effect, because its member runs only in the parent process.
+/// The member does not run in a forked child, so the child's clocks return to the OS clock. While the OS clock is beyond the drift
+/// limit, they continue the last guidance instead.
 #[derive(Debug)]
 pub struct Steering {
     guidance: SeqLatch<{ Guidance::WORDS }>,
     /// A copy of [`Guidance::limit_word`], so that a clock can get the drift limit without reading all of `guidance`.
     limit_us: AtomicU64,
+    /// The drift limit that applies unless the guidance lowers it.
+    max_drift_us: u64,
     generation: u32,
+    /// Whether the clocks of this forked child have returned to the OS clock. They never leave it again.
+    has_returned: AtomicBool,
 }
 
 impl Default for Steering {
+    /// Creates a steering without a drift limit, for tests.
     fn default() -> Self {
-        Self {
-            guidance: SeqLatch::new(Guidance::default().to_words()),
-            limit_us: AtomicU64::new(NONE),
-            generation: fork::generation(),
-        }
+        Self::new(NONE)
     }
 }
 
 impl Steering {
+    /// Creates the steering of a member whose drift limit before synchronisation is `max_drift_us`.
+    pub fn new(max_drift_us: u64) -> Self {
+        Self {
+            guidance: SeqLatch::new(Guidance::default().to_words()),
+            limit_us: AtomicU64::new(NONE),
+            max_drift_us,
+            generation: fork::generation(),
+            has_returned: AtomicBool::new(false),
+        }
+    }
+
     /// Replaces the guidance. Returns false, and publishes nothing, if another thread is publishing at the same time.
     ///
     /// Concurrent calls indicate a bug, because each flock has only one member in a process.
@@ -127,7 +143,7 @@ impl Steering {
         written
     }
 
-    /// Returns the latest guidance. This also works in a forked child, although the child's clocks do not follow the guidance.
+    /// Returns the latest guidance. In a forked child, that is the guidance at the time of the fork.
     pub fn guidance(&self) -> Guidance {
         self.guidance.read(Guidance::from_words)
     }
@@ -136,6 +152,33 @@ impl Steering {
     #[inline]
     pub fn is_copied(&self) -> bool {
         self.generation != fork::generation()
+    }
+
+    /// Implements [`GuidanceSource::guidance`] for a forked child.
+    #[cold]
+    fn inherited_guidance(&self, base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed> {
+        if self.has_returned.load(Ordering::Relaxed) {
+            return Ok(None);
+        }
+        let guidance = self.guidance();
+        if guidance.in_force {
+            let (os_ns, raw_ns) = (base.wall_ns()?, base.raw_ns());
+            if os_ns.abs_diff(guidance.discipline.at(raw_ns)) > self.tolerance_ns(&guidance, raw_ns) {
+                return Ok(Some((guidance, raw_ns)));
+            }
+        }
+        self.has_returned.store(true, Ordering::Relaxed);
+        Ok(None)
+    }
+
+    /// Returns how far the OS clock may be from inherited guidance, and still count as right.
+    ///
+    /// Nobody corrects that guidance, so the tolerance grows with its age. Otherwise guidance that has drifted for a week would
+    /// keep a child from ever returning to a right OS clock.
+    fn tolerance_ns(&self, guidance: &Guidance, raw_ns: u64) -> u64 {
+        let limit_us = guidance.limit_us.unwrap_or(NONE).min(self.max_drift_us);
+        let age_ns = raw_ns.saturating_sub(guidance.discipline.h0_ns);
+        grown(limit_us.saturating_mul(1000), age_ns, CORRECTED_DRIFT_PPB)
     }
 }
 
@@ -165,7 +208,7 @@ pub trait GuidanceSource: Send + Sync {
 impl GuidanceSource for Steering {
     fn guidance(&self, base: &dyn TimeSource) -> Result<Option<(Guidance, u64)>, SourceFailed> {
         if self.is_copied() {
-            return Ok(None);
+            return self.inherited_guidance(base);
         }
         // Call `raw_ns()` inside the closure, so that the time is read again if `read` retries with newer guidance.
         self.guidance.read(|words| match Guidance::from_words(words) {
@@ -184,7 +227,7 @@ impl GuidanceSource for Steering {
 /// A source that follows a flock's disciplined time. `G` provides the guidance, and determines what happens without a flock:
 ///
 /// - A [`Steering`] holds the guidance of a member in this process. While that guidance is not in force, the source returns its
-///   base's wall time, or fails if [`Guidance::refuse`] is set. A `Steering` inherited through a fork is ignored.
+///   base's wall time, or fails if [`Guidance::refuse`] is set. [`Steering`] describes what happens after a fork.
 /// - A host page shares guidance between processes. Without a flock, the page provides its own time or the base's wall time.
 ///
 /// Other threads may publish at any time, but each reading uses one consistent version of the guidance.

@@ -142,7 +142,7 @@ proptest! {
     }
 }
 
-/// A forked child follows the line for a millisecond at most, and then the OS clock.
+/// Without a drift limit, a forked child follows the line for a millisecond at most, and then the OS clock.
 #[test]
 fn a_forked_child_leaves_the_line() {
     let _alone = alone();

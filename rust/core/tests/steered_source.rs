@@ -108,19 +108,65 @@ fn the_flock_lowers_the_drift_limit() {
     }
 }
 
-/// A forked child does not follow the parent's guidance, but it can follow its own.
+/// A synchronised source in a forked child. Its OS clock is `ahead_us` ahead of the flock, whose time is `BASE_US`.
+fn forked(ahead_us: i64, limit_us: Option<u64>) -> (ManualSource, SteeredSource<ManualSource>) {
+    let base = ManualSource::new(BASE_US + ahead_us).unwrap();
+    let steering = Arc::new(Steering::new(500_000));
+    let discipline = Discipline { h0_ns: base.raw_ns(), l0_ns: BASE_US * 1000, ..Discipline::default() };
+    assert!(steering.publish(&Guidance { discipline, limit_us, refuse: true, ..flock(0.0) }));
+    fork::entered_child();
+    (base.clone(), SteeredSource::new(base, steering))
+}
+
+/// A forked child follows an OS clock within the drift limit that was in force, and otherwise keeps the flock's time.
 #[test]
-fn a_forked_child_does_not_follow() {
+fn a_forked_child_follows_only_a_right_os_clock() {
+    let _lock = one_at_a_time();
+    for (limit_us, in_force) in [(None, 500_000), (Some(100_000), 100_000), (Some(9_000_000), 500_000)] {
+        for sign in [1, -1] {
+            let (base, source) = forked(sign * in_force, limit_us);
+            assert_eq!(source.wall_ns(), base.wall_ns());
+            let (_, source) = forked(sign * (in_force + 1), limit_us);
+            assert_eq!(source.wall_us(), Ok(BASE_US));
+            assert_eq!(source.max_drift_us(Some(500_000)), Some(500_000));
+        }
+    }
+}
+
+/// Once the OS clock has been corrected, a forked child follows it for good.
+#[test]
+fn a_forked_child_returns_to_a_corrected_os_clock() {
+    let _lock = one_at_a_time();
+    let (base, source) = forked(3_600_000_000, None);
+    base.advance(10).unwrap();
+    assert_eq!(source.wall_us(), Ok(BASE_US + 10));
+    for os_us in [BASE_US + 700, BASE_US + 5_000_000] {
+        base.set(os_us).unwrap();
+        assert_eq!(source.wall_us(), Ok(os_us));
+    }
+}
+
+/// After a week, a difference of two seconds may be the drift of the guidance, but a difference of an hour cannot.
+#[test]
+fn old_guidance_contradicts_only_a_distant_os_clock() {
+    const WEEK_US: i64 = 7 * 86_400_000_000;
+    let _lock = one_at_a_time();
+    for (ahead_us, shown_us) in [(2_000_000, 2_000_000), (3_600_000_000, 0)] {
+        let (base, source) = forked(ahead_us, None);
+        base.advance(WEEK_US as u64).unwrap();
+        assert_eq!(source.wall_us(), Ok(BASE_US + WEEK_US + shown_us));
+    }
+}
+
+/// A child that was forked before the synchronisation does not refuse for ever, and can follow its own member.
+#[test]
+fn a_child_of_an_unsynchronised_member_follows_the_os_clock() {
     let _lock = one_at_a_time();
     let (base, steering, source) = steered();
-    assert!(steering.publish(&Guidance { limit_us: Some(5_000), refuse: true, ..flock(0.05) }));
-    assert_eq!((source.wall_ns(), source.max_drift_us(Some(500_000))), (Ok(FLOCK_NS), Some(5_000)));
+    assert!(steering.publish(&Guidance { refuse: true, ..Guidance::default() }));
     fork::entered_child();
     assert!(steering.is_copied());
-    assert_eq!((source.wall_ns(), source.max_drift_us(Some(500_000))), (base.wall_ns(), Some(500_000)));
-    assert_eq!(source.reading().map(|reading| reading.slope), Ok(1.0));
-    assert!(steering.publish(&Guidance { refuse: true, ..Guidance::default() }), "the child can write to its copy");
-    assert_eq!(source.wall_ns(), base.wall_ns(), "it does not refuse either");
+    assert_eq!(source.wall_ns(), base.wall_ns());
     let steering = Arc::new(Steering::default());
     assert!(steering.publish(&flock(0.0)));
     assert_eq!(SteeredSource::new(base, steering).wall_ns(), Ok(FLOCK_NS));

@@ -67,12 +67,12 @@ impl Member {
         let socket = listen.map(|address| Socket::open(address).map_err(refused(address))).transpose()?;
         let local_address = socket.as_ref().map(|socket| socket.address);
         let round = Duration::from_nanos(settings.tuning.round_ns);
+        let steering = Arc::new(Steering::new((settings.tuning.max_drift_ns / 1e3) as u64));
         let host = MemberHost::new(Arc::clone(&base), wall_ns);
         let mut machine = Machine::new(settings, &host);
         if let Some((limit_ns, age_ns)) = role.as_ref().and_then(PublisherRole::inherited_limit) {
             machine.inherit_limit(limit_ns, age_ns, &host);
         }
-        let steering = Arc::new(Steering::default());
         let published = steering.publish(&machine.guidance());
         debug_assert!(published, "no other thread has it yet");
         let mut page = role.map(|role| PagePublisher::new(role, on_os_clock, round));

@@ -5,7 +5,7 @@
 //! application does not delay these threads.
 //!
 //! A forked child has neither the threads nor the socket. Its copy of a [`Member`] is detached: calls return at once and take no
-//! lock, and sources that follow the member show their base.
+//! lock. [`Steering`](flocktime_core::Steering) describes what the child's clocks follow.
 
 mod config;
 mod datagram_socket;
