@@ -281,10 +281,19 @@ def test_addresses_in_use() -> None:
 
 
 def test_warnings_at_the_start() -> None:
-    """A node without peers, without a key or with an open status address says so."""
-    with node("--listen", "0.0.0.0:0", "--status", "0.0.0.0:0") as open_to_all:
-        notes = [open_to_all.wait_note(""), open_to_all.wait_note(""), open_to_all.wait_note("")]
-        assert ["no peers" in notes[0], "no key" in notes[1], "not protected" in notes[2]] == [True] * 3
+    """A node without peers or with an open status address says so."""
+    with node("--listen", "0.0.0.0:0", "--no-key", "--status", "0.0.0.0:0") as open_to_all:
+        assert "no peers" in open_to_all.wait_note("")
+        assert "not protected" in open_to_all.wait_note("")
+
+
+@pytest.mark.parametrize("listen", ["0.0.0.0:0", "[::]:0"])
+def test_a_node_beyond_loopback_needs_a_key(listen: str, tmp_path: Path) -> None:
+    """The error names the options of the command, and leaves no host page behind."""
+    code, _, errors = run_node("--listen", listen, "--page", str(tmp_path / "page"))
+    assert code == 2
+    assert "--key-file" in errors and "--no-key" in errors
+    assert not list(tmp_path.iterdir())
 
 
 def test_json_lines_are_json(capfd: pytest.CaptureFixture[str]) -> None:

@@ -17,6 +17,7 @@ import httpx
 import pytest
 
 from flocktime import BACKEND, Clock, Flock, Timestamp
+from flocktime.flock import new_key
 from flocktime.testing import SkewedSource
 from tests.docs.pages import TIMESTAMP, Block, blocks, run_program
 from tests.interpreters import Python
@@ -40,11 +41,13 @@ PATIENCE_S = 60.0
 def with_peers(code: str) -> Iterator[str]:
     """A service whose flock has the three peers that it names, and short rounds."""
     names = [name for name in ("stock", "billing", "mail") if f"{name}:7700" in code]
+    key = new_key()
     with ExitStack() as stack:
-        peers = [stack.enter_context(Flock("127.0.0.1:0", name=name, round=0.05)) for name in names]
+        peers = [stack.enter_context(Flock("127.0.0.1:0", name=name, key=key, round=0.05)) for name in names]
         for name, peer in zip(names, peers, strict=True):
             peer.set_peers([each.address for each in peers])
             code = code.replace(f"{name}:7700", str(peer.address))
+        code = code.replace('os.environ["CLUSTER_KEY"]', repr(key))
         yield code.replace("until_ready=", "round=0.05, until_ready=")
 
 

@@ -73,7 +73,7 @@ SECRET = "A" * 22  # sixteen bytes of zero
         ({"page": "page", "steer": False}, ValueError, "steer=False cannot be given with a page"),
         ({"node": -1}, InvalidTimestamp, "-1"),
         ({"on_drift": "panic"}, ValueError, "panic"),
-        ({"key": []}, InvalidKey, "None"),
+        ({"key": []}, InvalidKey, "key=False"),
         ({"key": 7}, TypeError, "key must be a str 'ID:SECRET' or a list of them, not int"),
         ({"key": f"7:{SECRET}".encode()}, TypeError, "not bytes"),
         ({"key": [f"7:{SECRET}".encode()]}, InvalidKey, "key 1 must be a str 'ID:SECRET', not bytes"),

@@ -165,7 +165,7 @@ def test_keys_cannot_be_removed() -> None:
     """``rotate(None)`` is refused, and signatures are still required."""
     with Flock(name="one", key=OLD) as one, Flock(name="two") as unsigned:
         for nothing in (None, ()):
-            with pytest.raises(InvalidKey, match="key=None"):
+            with pytest.raises(InvalidKey, match="key=False"):
                 one.rotate(nothing)  # type: ignore[arg-type]
         with pytest.raises(TypeError, match="not bytes"):
             one.rotate(OLD.encode())  # type: ignore[arg-type]

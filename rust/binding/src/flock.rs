@@ -46,7 +46,7 @@ impl FlockClock for AttachedClock {
 }
 
 /// The member of a flock in this process, used by ``flocktime.Flock``.
-#[pyclass(frozen, weakref, module = "flocktime._core", name = "FlockMember")]
+#[pyclass(frozen, module = "flocktime._core", name = "FlockMember")]
 pub(crate) struct PyFlockMember {
     member: Member,
     /// The id of this member on its host page, or ``None`` without a host page.
@@ -129,6 +129,12 @@ impl PyFlockMember {
             Source::steered(base, if steer { Arc::new(WarnsAfterFork::new(steering)) } else { steering })
         });
         Ok(Self { member, token, source })
+    }
+
+    /// Returns the IP address and port on which a member with this ``listen`` would listen. Nothing is bound.
+    #[staticmethod]
+    fn resolve(py: Python<'_>, listen: &str) -> PyResult<String> {
+        listen_address(py, listen).map(|address| address.to_string())
     }
 
     /// Records on the host page of ``clock`` that the publisher with the id ``token`` has ended. The next member can then take

@@ -21,8 +21,9 @@ from flocktime.cli.node.output import JsonOutput, Output, TableOutput, TextOutpu
 from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
 from flocktime.flock._election import without_embedded_member
+from flocktime.flock._listening import is_loopback
 from flocktime.flock._page_files import warn_about_whitespace
-from flocktime.web.files import is_loopback
+from flocktime.flock.arguments import listen_address
 
 DESCRIPTION = """\
 Run a flock member as a standalone process, until it receives SIGINT, SIGTERM or SIGHUP. Use a node to give a small flock
@@ -63,6 +64,12 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         "The file must not be world-readable. It is reloaded when it changes, so you can rotate keys without a restart",
     )
     keys.add_argument("--key-env", metavar="NAME", help="read the cluster keys from this environment variable")
+    keys.add_argument(
+        "--no-key",
+        action="store_true",
+        help="run without a key, although --listen is not a loopback address. Anyone who can reach that address can then "
+        "influence the clock",
+    )
     add(
         "--name",
         type=partial(_text, filled="members with the same name share one vote"),
@@ -140,6 +147,7 @@ def run(options: argparse.Namespace) -> int:
             "--no-steer cannot be given with --page: its clocks would wait for a member that never steers"
         )
     require_compiled_backend("A node")
+    _check_key(options)
     if sys.stdout.isatty() and not options.json:
         require("rich")
     events: Events = SimpleQueue()
@@ -149,6 +157,21 @@ def run(options: argparse.Namespace) -> int:
         warn_about_whitespace("--page", str(options.page))
         with without_embedded_member(options.page):
             return _run_member(options, events)
+
+
+def _check_key(options: argparse.Namespace) -> None:
+    """Refuse a missing key as ``Flock`` does, but before the host page's embedded member is asked to leave."""
+    if options.key_file is not None or options.key_env is not None or options.no_key or options.no_steer:
+        return
+    try:
+        address = listen_address(options.listen)
+    except (ClockError, ValueError) as error:
+        raise CommandError(str(error)) from None
+    if not is_loopback(address):
+        raise CommandError(
+            f"a node that listens on {address} needs a key, or any host could move its clock. Create one with "
+            "`flocktime key new`, and pass it with --key-file or --key-env. To run without a key, pass --no-key"
+        )
 
 
 def _run_member(options: argparse.Namespace, events: Events) -> int:
@@ -163,7 +186,7 @@ def _run_member(options: argparse.Namespace, events: Events) -> int:
             flock = Flock(
                 options.listen,
                 peers,
-                key=keys or None,
+                key=False if options.no_key else keys or None,
                 steer=not options.no_steer,
                 name=options.name,
                 anchor={"auto": None, "always": True, "never": False}[options.anchor],
@@ -185,7 +208,7 @@ def _run_member(options: argparse.Namespace, events: Events) -> int:
             flock, _output(options), options.peer, peers_file, key_file, new_epoch=options.advance_epoch, events=events
         )
         try:
-            return node.run(None if server is None else str(server.address), _risks(options, flock))
+            return node.run(None if server is None else str(server.address), _risks(options))
         finally:
             if server is not None:
                 server.close()
@@ -217,13 +240,10 @@ def _output(options: argparse.Namespace) -> Output:
     return TextOutput()
 
 
-def _risks(options: argparse.Namespace, flock: Flock) -> list[str]:
+def _risks(options: argparse.Namespace) -> list[str]:
     found = []
     if not options.peer and options.peers_file is None:
         found.append("no peers: waiting until other members ask this one")
-    host = (flock.address or "").rpartition(":")[0].strip("[]")
-    if options.key_file is None and options.key_env is None and not is_loopback(host):
-        found.append("no key: everyone who can reach this address can influence the clock")
     if options.status is not None and not options.status.is_loopback:
         found.append(f"everyone who can reach {options.status} can read the status; it is not protected")
     return found

@@ -99,7 +99,7 @@ class _Handler(BaseHTTPRequestHandler):
         elif path == "status":
             self._answer(self.server.history.respond(query))
         elif path == "metrics":
-            text = as_text(self.server.flock.clock, self.server.flock.status())
+            text = as_text(self.server.flock._clock, self.server.flock.status())
             self._answer(Response(HTTPStatus.OK, "text/plain; version=0.0.4; charset=utf-8", text.encode()))
         elif file := static_file(path):
             self._answer(file)

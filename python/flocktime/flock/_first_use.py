@@ -1,0 +1,60 @@
+"""The wait before a member's first timestamp. One timestamp from an OS clock that is ahead would keep the clock in the future."""
+
+from __future__ import annotations
+
+import time
+from collections.abc import Callable
+from typing import Final
+
+from flocktime._common.steady import monotonic
+from flocktime.flock.status import FlockStatus
+
+#: How long listed peers have to answer. Running peers need about 0.15 s.
+OFFSETS_S: Final = 0.5
+#: How long a member waits for its synchronisation, if its peers show that it is ahead.
+_AHEAD_S: Final = 10.0
+#: A single peer that is behind may be wrong itself.
+_MIN_WITNESSES: Final = 2
+_POLL_S: Final = 0.005
+_ENDED: Final = ("stopped", "failed", "detached")
+
+
+def wait_if_ahead(read: Callable[[], FlockStatus], offsets_due_s: float) -> None:
+    """Wait until the peers have shown whether the OS clock is ahead. If it is, wait until the clock follows the flock.
+
+    Args:
+        read: returns the member's status.
+        offsets_due_s: the monotonic time after which silent peers are no longer awaited.
+    """
+    deadline_s = monotonic() + _AHEAD_S
+    was_ahead = False
+    while not (status := read()).steering and status.state not in _ENDED and monotonic() < deadline_s:
+        leads_us = _leads_us(status)
+        behind = sum(lead_us > status.max_drift_us for lead_us in leads_us)
+        # The offsets are unknown for a moment whenever the member loses its peers, so the first verdict stands.
+        was_ahead = was_ahead or (behind >= _MIN_WITNESSES and 2 * behind > len(leads_us))
+        if not was_ahead and (monotonic() >= offsets_due_s or _has_heard_enough(status, len(leads_us) - behind)):
+            return
+        time.sleep(_POLL_S)
+
+
+def _leads_us(status: FlockStatus) -> list[float]:
+    """How far this host's OS clock is ahead of each peer that has answered and can vote.
+
+    The member's own clock steps to its peers a second before the timestamps do, so the offsets alone would hide the lead.
+    """
+    os_offset_us = status.os_offset_us or 0.0
+    return [
+        os_offset_us - peer.offset_us
+        for peer in status.peers
+        if peer.offset_us is not None and peer.state != "monitoring"
+    ]
+
+
+def _has_heard_enough(status: FlockStatus, not_behind: int) -> bool:
+    """Whether further answers cannot show that most peers are behind."""
+    if any(not name["addresses"] and not name["error"] for name in status.names):
+        return False  # a host name is still being resolved
+    if not status.peers:
+        return status.counters["own_addresses"] > 0  # otherwise the member has not taken up its list yet
+    return 2 * not_behind >= len(status.peers) or all(peer.offset_us is not None for peer in status.peers)
