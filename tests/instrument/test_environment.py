@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-from flocktime import PageError
+from flocktime import CompiledBackendRequired, PageError
 from flocktime.flock import InvalidKey, new_key
 from flocktime.integrations._instrument import environment, variables
 from flocktime.integrations._instrument.environment import clock_from_environment
@@ -102,10 +102,10 @@ def test_only_a_page(monkeypatch, tmp_path):
 
 
 @pytest.mark.parametrize("name", ["missing/folder", "open"])
-def test_no_default_page(monkeypatch, tmp_path, caplog, name):
-    """Without a private directory in memory, or with the pure backend, the process warns and gets a plain clock."""
+def test_no_default_page(monkeypatch, tmp_path, name):
+    """Without a private directory in memory, or with the pure backend, the process must not follow its OS clock silently."""
     (tmp_path / "open").mkdir()
     (tmp_path / "open").chmod(0o777)
     monkeypatch.setattr(environment, "default_folder", lambda: tmp_path / name)
-    assert clock_from_environment()[0].page is None
-    assert "FLOCKTIME_PEERS has no effect" in caplog.text
+    with pytest.raises((PageError, CompiledBackendRequired), match="^FLOCKTIME_PEERS needs"):
+        clock_from_environment()

@@ -1,4 +1,4 @@
-"""The wait of ``instrument()`` for a host page that is ahead after a container's restart. Sleeps are only recorded."""
+"""The wait of ``instrument()`` and ``Clock.open`` for a restarted host page that is ahead. Sleeps are only recorded."""
 
 import sys
 import time
@@ -7,8 +7,9 @@ from types import SimpleNamespace
 import pytest
 
 from flocktime import Clock
-from flocktime.integrations._instrument import environment, startup
-from flocktime.testing import ManualSource
+from flocktime._common import lease_lead
+from flocktime.integrations._instrument import environment
+from flocktime.testing import ManualSource, SkewedSource
 from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page.records import memory
 from tests.interpreters import run_python
@@ -46,8 +47,27 @@ def test_the_lead_is_waited_out(down_s, wait_s, used_s, expected_s, tmp_path, mo
     monkeypatch.setenv("FLOCKTIME_PAGE", str(page))
     monkeypatch.setenv("FLOCKTIME_WAIT", str(wait_s))
     monkeypatch.setattr(environment, "_open_given", lambda _: (clock, page))
-    monkeypatch.setattr(environment, "monotonic", lambda: 0)
-    monkeypatch.setattr(startup, "monotonic", lambda: used_s)
-    monkeypatch.setattr(startup, "time", SimpleNamespace(sleep=slept.append))
+    monkeypatch.setattr(environment, "monotonic", iter([0, used_s]).__next__)
+    monkeypatch.setattr(lease_lead, "time", SimpleNamespace(sleep=slept.append))
     environment.clock_from_environment()
     assert sum(slept) == pytest.approx(expected_s, abs=0.1)
+
+
+@pytest.mark.parametrize(
+    ("ahead_s", "options", "waits"),
+    [
+        pytest.param(50, {"lease": 60}, [10], id="a lead that the lease explains"),
+        pytest.param(50, {"lease": 60, "max_drift": None}, [10], id="peers may have a drift limit"),
+        pytest.param(50, {"lease": 60, "source": SkewedSource(0)}, [], id="a test's source"),
+        pytest.param(3600, {"lease": 60}, [], id="a wrong clock"),
+        pytest.param(-60, {}, [], id="a slow restart"),
+    ],
+)
+def test_opening_a_restarted_page_waits(ahead_s, options, waits, tmp_path, monkeypatch):
+    """Peers would reject the first timestamps. A second worker that opens the page meanwhile waits too."""
+    page, slept = tmp_path / "page", []
+    run_python("-c", USE_PAGE_AND_CRASH, page, str(time.time_ns() // 1000 + ahead_s * 1_000_000))
+    memory(page).unlink()
+    monkeypatch.setattr(lease_lead, "time", SimpleNamespace(sleep=slept.append))
+    workers = [Clock.open(page, **options) for _ in range(2)]
+    assert slept == waits * len(workers)

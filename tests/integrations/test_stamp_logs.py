@@ -323,7 +323,7 @@ class Locking(logging.LogRecord, WithoutLock):
 def test_a_record_keeps_its_own_way_to_be_pickled(is_stamped: bool) -> None:
     """That includes a record that has passed a handler with a format."""
     record: Any = Locking("orders", logging.INFO, "", 1, "", (), None)
-    record.lock, buffer = threading.Lock(), EventBuffer(1)
+    record.lock, buffer = threading.Lock(), EventBuffer(1, clock=Clock())
     if is_stamped:
         formatting(EventBufferHandler(buffer)).handle(record)
         _, record = buffer.pop()

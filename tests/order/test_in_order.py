@@ -45,7 +45,7 @@ def test_finite_feeds_are_merged(max_items: int, rng: Random) -> None:
 
 def test_event_buffers_with_producers() -> None:
     """Threads that answer each other push into buffers of their own. Each answer comes after its question."""
-    buffers = [EventBuffer(64, overflow="block") for _ in range(3)]
+    buffers = [EventBuffer(64, clock=Clock(), overflow="block") for _ in range(3)]
     turns = [SimpleQueue[Timestamp | None]() for _ in buffers]
 
     def serve(index: int) -> None:

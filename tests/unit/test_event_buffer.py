@@ -58,12 +58,12 @@ def test_issued_timestamps_increase() -> None:
 
 
 def test_the_clock_of_a_buffer() -> None:
-    """A buffer creates its own clock unless it is given one."""
+    """A buffer uses the process clock unless it is given a clock."""
     own, clock = EventBuffer(1), Clock(name="shared")
     assert isinstance(own.clock, Clock)
     assert own.clock is own.clock
     assert EventBuffer(1, clock=clock).clock is clock
-    assert own.clock.node != EventBuffer(1).clock.node
+    assert own.clock is EventBuffer(1).clock
 
 
 def test_drain_returns_the_oldest_events() -> None:

@@ -21,6 +21,7 @@ class Lead:
         max_lead: How far a timestamp may be ahead of the clock.
         past: A timestamp that the clock is known to have reached.
         set_back: How far the clock's source seems to have been set back, or zero.
+        process_clock: The clock of this process, if the merge has a private clock on its source. It is only read.
     """
 
     def __init__(self, clock: Clock, max_lead: timedelta, now: float) -> None:
@@ -39,6 +40,7 @@ class Lead:
         self._adopted_us: int | None = None
         self._adopted_lead = timedelta()
         self.set_back = timedelta()
+        self.process_clock: Clock | None = None
 
     def ahead(self, timestamp: Timestamp, now: float) -> timedelta:
         """Return how far a timestamp is ahead of the clock.
@@ -86,6 +88,16 @@ class Lead:
             return offset
         estimate = timedelta(0, 0, at_us - reached_us)
         return estimate if estimate < offset else offset
+
+    def own_latest(self, timestamp: Timestamp) -> Timestamp | None:
+        """Return the latest timestamp of the process clock, if that clock has reached ``timestamp`` in its current epoch.
+
+        The timestamps in between are never too far ahead, because this process's own buffers issue them.
+        """
+        last = None if self.process_clock is None else self.process_clock.last
+        if last is None or last.epoch != timestamp.epoch or last < timestamp:
+            return None
+        return last
 
     def note_lead(self, timestamp: Timestamp, ahead: timedelta, now: float) -> None:
         """Record that a timestamp after ``past`` is this far ahead of the clock, which reveals the clock's time."""

@@ -41,7 +41,8 @@ class OutputWatermark:
             # watermarks there too, or no window would close. Do not do this sooner: the times of an old epoch may be wrong.
             moved = [Timestamp(each.physical_us, epoch=epoch) for each in reached if each.epoch < epoch]
             latest = self._latest_usable(moved, now)
-        ahead_s = max(0.0, merge.lead.offset(latest, now).total_seconds())
+        ahead = min(merge.lead.offset(latest, now), merge.lead.max_lead)
+        ahead_s = max(0.0, ahead.total_seconds())
         self._heartbeats.append((now + ahead_s + self._max_wait, latest))
         while self._heartbeats and self._heartbeats[0][0] <= now:
             _, self._overdue = self._heartbeats.popleft()
@@ -53,6 +54,6 @@ class OutputWatermark:
         """Return the greatest watermark that is not too far ahead of the clock, or ``Timestamp.MIN``."""
         lead = self._merge.lead
         for watermark in sorted(watermarks, reverse=True):
-            if lead.ahead(watermark, now) <= lead.max_lead:
+            if lead.ahead(watermark, now) <= lead.max_lead or lead.own_latest(watermark):
                 return watermark
         return Timestamp.MIN

@@ -55,21 +55,6 @@ def wait_for_flock(clock: Clock, page: Path, wait_s: float, poll: Callable[[], N
         _wait_for_lease(clock)
 
 
-def wait_out_lead(clock: Clock, deadline_s: float) -> None:
-    """Sleep until the time has caught up with a restarted host page, or until ``monotonic()`` reaches the deadline.
-
-    After its shared memory was lost, a host page resumes up to a lease ahead, and peers would reject its timestamps. A larger
-    lead comes from a wrong clock, and would delay every start for nothing.
-    """
-    page, limit = clock.page, clock.max_drift
-    if page is None or limit is None:
-        return
-    with suppress(ClockError):  # the first timestamp reports an OS clock that cannot be read
-        lead, left_s = clock.ahead_by, deadline_s - monotonic()
-        if limit < lead <= page.lease + limit and left_s > 0:
-            time.sleep(min(lead.total_seconds(), left_s))
-
-
 def _latest(clock: Clock) -> bytes:
     last = clock.last
     return b"" if last is None else str(last).encode()

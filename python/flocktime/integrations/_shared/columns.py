@@ -5,10 +5,12 @@ from __future__ import annotations
 import os
 from collections.abc import Callable
 from datetime import datetime
+from inspect import unwrap
 from itertools import count
 from typing import Any, Final
 
-from flocktime import Timestamp
+from flocktime import Clock, Timestamp
+from flocktime._process_clock import register_holder
 
 #: So many rows of a table are filled at once.
 FILLED_ROWS: Final = 500
@@ -43,6 +45,18 @@ def vendor_of(name: str) -> str:
 def now_after_sql(dialect: str, *, old: str, now: str, node: str, again: str) -> str:
     """The expression for a timestamp above the column ``old``. The other parts are parameters, in this order."""
     return _NOW_AFTER[vendor_of(dialect)].format(old=old, now=now, node=node, again=again)
+
+
+def is_method_of(default: Any, clock: Clock) -> bool:
+    """Whether the default of a column is a method such as ``clock.now``, which the ORM may have wrapped."""
+    return getattr(unwrap(default), "__self__", None) is clock
+
+
+def register_model(model: Any) -> None:
+    """Keep ``instrument`` from replacing the ``sync_clock`` of a replicated model."""
+    register_holder(
+        model, f"the model {model.__name__}", lambda each, clock: getattr(each, "sync_clock", None) is clock
+    )
 
 
 def random_node() -> bytes:

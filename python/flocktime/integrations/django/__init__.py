@@ -23,6 +23,7 @@ from django.forms import CharField
 from django.utils.timezone import is_naive, make_aware
 
 from flocktime import Clock, InvalidTimestamp, Timestamp
+from flocktime._process_clock import register_holder
 from flocktime.integrations._shared import columns as _columns
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations.django._middleware import FlocktimeMiddleware
@@ -67,6 +68,10 @@ class TimestampField(BinaryField):
     def __init__(self, *args: Any, auto_now: Clock | Flock | None = None, **kwargs: Any) -> None:
         self._auto_now_clock = None if auto_now is None else clock_and_flock(auto_now)[0]
         super().__init__(*args, **kwargs)
+        register_holder(self, "a TimestampField", TimestampField._uses)
+
+    def _uses(self, clock: Clock) -> bool:
+        return self._auto_now_clock is clock or _columns.is_method_of(self.default, clock)
 
     def contribute_to_class(self, cls: Any, name: str, **kwargs: Any) -> None:
         """Add the field to a model."""
