@@ -175,12 +175,13 @@ class MemberProcess:
         return {"io": io, "rss": pages * os.sysconf("SC_PAGESIZE"), "raw_ns": raw_ns()}
 
     def do_fork(self, timestamps: int) -> dict[str, Any]:
-        """Fork. Both processes issue timestamps at the same time, and the child reports its state and offset to the OS clock."""
+        """Fork. Both processes issue timestamps at the same time, and the child reports its state and offset to the parent."""
+        parent_us = self._from_os_us()
         reading, writing = os.pipe()
         pid = os.fork()
         if pid == 0:
             try:
-                os.write(writing, json.dumps(self._as_child(timestamps)).encode())
+                os.write(writing, json.dumps(self._as_child(timestamps, parent_us)).encode())
             finally:
                 os._exit(0)
         os.close(writing)
@@ -192,14 +193,15 @@ class MemberProcess:
         theirs = child.pop("timestamps", [])
         return {**child, "twice": len(own) + len(theirs) - len({*own, *theirs}), "theirs": len(theirs), "own": len(own)}
 
-    def _as_child(self, timestamps: int) -> dict[str, Any]:
+    def _from_os_us(self) -> int:
+        """The clock minus the OS clock. A pause between the two readings only lowers a sample, so the greatest counts."""
+        return max(self.flock.clock.now().physical_us - self._source() // 1000 for _ in range(10))
+
+    def _as_child(self, timestamps: int, parent_us: int) -> dict[str, Any]:
         try:
             signal.alarm(30)
             issued = [self.flock.clock.now() for _ in range(timestamps)]
-            before_us = self._source() // 1000
-            now_us = self.flock.clock.now().physical_us
-            after_us = self._source() // 1000
-            offset_us = now_us - min(max(before_us, now_us), after_us)  # a pause between the readings is no offset
+            offset_us = self._from_os_us() - parent_us
             ready = self.do_ready(0.0)
         except BaseException as error:
             return {"failure": f"{type(error).__name__}: {error}"}
@@ -208,7 +210,7 @@ class MemberProcess:
             "state": self.flock.state,
             "why": ready["why"],
             "rising": all(a < b for a, b in pairwise(issued)),
-            "from_os_us": offset_us,
+            "from_parent_us": offset_us,
             "timestamps": [timestamp.to_hex() for timestamp in issued],
         }
 

@@ -13,27 +13,27 @@ if TYPE_CHECKING:
 __all__ = ["forks"]
 
 TIMESTAMPS = 20_000
-#: Limit for the offset between the child's clock and the OS clock, which are read one after the other.
+#: Limit for the offset between the child's clock and its parent's clock.
 NEAR_US = 5_000
+OS_JUMP_S = 3600
 
 
 def forks(options: Options) -> Table:
-    """A forked child is detached, its clock follows the OS clock, and no timestamp is issued twice."""
+    """A forked child is detached, its clock ignores a wrong OS clock, and no timestamp is issued twice."""
     table = Table("forks", "a child forked by a synchronised member", options.settings())
     with TestCluster() as cluster:
         cluster.start(*member_configs(5, options.random(), round=options.round_s))
         cluster.connect()
         cluster.ask_all("ready", timeout=55.0)
         name = max(cluster.members, key=lambda one: abs(cluster.configs[one].offset_s))
-        flock_us = -cluster.configs[name].offset_s * 1e6  # approximate offset of the flock to the member's OS clock
+        cluster.ask(name, "set_wall", seconds=OS_JUMP_S)
         child = cluster.ask(name, "fork", timestamps=TIMESTAMPS)
         status = cluster.ask(name, "status")
     if child["failure"] is not None:
         table.remarks.append(f"the child failed: {child['failure']}")
     table.add("the child is detached", child.get("state") == "detached", "", least=1)
     table.add("its timestamps rise", child.get("rising", False), "", least=1)
-    table.add("offset of its clock to the OS clock", abs(child.get("from_os_us", float("nan"))), "us", most=NEAR_US)
-    table.add("  offset of the flock, for comparison", abs(flock_us), "us")
+    table.add("offset of its clock to its parent", abs(child.get("from_parent_us", float("nan"))), "us", most=NEAR_US)
     table.add("timestamps of the parent", child["own"], "", least=TIMESTAMPS)
     table.add("timestamps of the child", child["theirs"], "", least=TIMESTAMPS)
     table.add("timestamps issued twice", child["twice"], "", most=0)
