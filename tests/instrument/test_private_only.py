@@ -1,4 +1,4 @@
-"""A middleware with ``private_only`` in a service that also calls ``instrument``. No request uses a socket."""
+"""A middleware, mostly with ``private_only``, in a service that also calls ``instrument``. No request uses a socket."""
 
 from textwrap import dedent
 
@@ -92,3 +92,35 @@ def test_two_layers_remember_a_stranger_once():
             request(gateway, "44.9.0.1", timestamp)
         assert list(untrusted) == list(sent)
     """)
+
+
+def test_hosts_are_not_public_for_an_ordinary_middleware():
+    """They may bring an epoch, but only to the clock of ``instrument``, and not for a stranger behind them."""
+    run_service("""
+        clock, other = flocktime.instrument(hosts=["2600:9::/32"]), flocktime.Clock()
+        sent = flocktime.Clock(epoch=1).now()
+        request(FlocktimeMiddleware(app, other), "2600:9::2", sent)
+        request(FlocktimeMiddleware(app, clock), "2600:9::2", sent, HTTP_X_FORWARDED_FOR="44.9.0.1")
+        assert (clock.epoch, other.epoch) == (0, 0)
+        request(FlocktimeMiddleware(app, clock), "2600:9::2", sent)
+        assert clock.epoch == 1
+    """)
+
+
+def test_a_refused_timestamp_takes_no_detour():
+    """The propagator of ``instrument`` does not merge it, and a gateway that copies its headers does not forward it."""
+    pytest.importorskip("opentelemetry")
+    program = """
+        from opentelemetry.propagate import extract
+        from flocktime.integrations._shared import messages
+
+        def gateway(environ, start_response):
+            header = environ["HTTP_FLOCKTIME"]
+            extract({"flocktime": header})
+            assert messages.outgoing([header]) < header
+            return app(environ, start_response)
+
+        clock = flocktime.instrument(flocktime.Clock(source=flocktime.testing.ManualSource(1_000_000)))
+        request(FlocktimeMiddleware(gateway, clock), "44.9.0.1", flocktime.Timestamp(1_490_000))
+    """
+    run(SERVICE + dedent(program), OTEL_PROPAGATORS="flocktime")

@@ -58,7 +58,7 @@ def test_one_header_cannot_use_up_the_epochs(epoch, joined) -> None:
 @pytest.mark.parametrize(("ahead_s", "warnings"), [(300, 1), (0.4, 0)])
 def test_a_clock_that_stays_ahead_says_so(ahead_s, warnings, caplog, monkeypatch) -> None:
     """After its host was set back beyond the drift limit, it warns once, with the remaining time."""
-    monkeypatch.setattr(standstill, "_next_check_s", 0.0)
+    monkeypatch.setattr(standstill, "_next_check_ns", 0)
     source = SkewedSource(ahead_s, source=ManualSource(start_us=1_800_000_000_000_000))
     clock = Clock(source=source)
     inject(clock, {})

@@ -12,10 +12,10 @@ from contextlib import suppress
 from typing import Any, Final
 
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
+from flocktime._common.callers import Address, text_of
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
 from flocktime.integrations._shared import notices, unconnected
-from flocktime.integrations._shared.callers import Address, text_of
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted
 from flocktime.integrations._shared.own_hosts import stranger, warn_of_stranger

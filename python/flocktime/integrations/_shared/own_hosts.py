@@ -8,10 +8,11 @@ from fnmatch import fnmatchcase
 from functools import lru_cache
 from ipaddress import ip_network
 from typing import Any, Final
+from weakref import WeakValueDictionary
 
+from flocktime._common.callers import Address, Network, address_of, public_caller
 from flocktime._common.errors import clean
 from flocktime._common.log import is_due, logger
-from flocktime.integrations._shared.callers import Address, Network, address_of, public_caller, trusting
 from flocktime.integrations._shared.notices import report_from_client
 
 _INTERNAL_SUFFIXES: Final = (".internal", ".local", ".localhost", ".svc")
@@ -27,6 +28,8 @@ _patterns: frozenset[str] = frozenset()
 _networks: frozenset[Network] = frozenset()
 skipped: Final[set[str]] = set()
 _reported: Final[set[str]] = set()
+#: The explicit middleware objects that merge the timestamps of public callers too, by their ids.
+trusting: Final[WeakValueDictionary[int, object]] = WeakValueDictionary()
 
 
 def add(hosts: Iterable[str]) -> None:

@@ -8,31 +8,31 @@ from typing import Final
 
 from flocktime import Clock, ClockError
 from flocktime._common.errors import clean
-from flocktime._common.steady import monotonic
+from flocktime._common.steady import monotonic_ns
 from flocktime.integrations._shared import notices
 from flocktime.integrations.refusals import PERIOD_S
 
 #: Reading the lead costs as much as a header, so it is read only so often.
-_CHECK_EVERY_S: Final = 1.0
+_CHECK_EVERY_NS: Final = 1_000_000_000
 #: A clock may have merged a timestamp at the limit, just before a flock lowered that limit.
 _MIN_LEAD: Final = timedelta(seconds=0.5)
-_next_check_s = 0.0
+_next_check_ns = 0
 
 
 def warn_if_ahead(clock: Clock) -> None:
     """Log a warning, at most once per minute, if the clock is ahead by more than its drift limit."""
-    global _next_check_s
-    now_s = monotonic()
-    if now_s < _next_check_s:
+    global _next_check_ns
+    now_ns = monotonic_ns()
+    if now_ns < _next_check_ns:
         return
-    _next_check_s = now_s + _CHECK_EVERY_S
+    _next_check_ns = now_ns + _CHECK_EVERY_NS
     try:
         ahead, limit = clock.ahead_by, clock.max_drift
     except ClockError:
         return  # the next timestamp fails with the same error, which its caller reports
     if limit is None or ahead <= max(limit, _MIN_LEAD):
         return
-    _next_check_s = now_s + PERIOD_S
+    _next_check_ns = now_ns + int(PERIOD_S * 1e9)
     notices.log(
         logging.WARNING,
         "the timestamps of %s are %.1f s ahead of its own time, probably because its clock was fast and has been set back. "

@@ -14,10 +14,19 @@ from django.core.exceptions import ImproperlyConfigured
 from django.http import HttpResponse
 from django.utils.module_loading import import_string
 
-from flocktime.integrations._shared.callers import forwarded_in_environ
+from flocktime import LeaseExpired, NotReady
+from flocktime._common.callers import forwarded_in_environ
+from flocktime.integrations._shared import unconnected
 from flocktime.integrations._shared.carriers import clock_and_flock
+from flocktime.integrations._shared.receiving import receive
 from flocktime.integrations._shared.sending import inject_http
-from flocktime.integrations._shared.servers import UNAVAILABLE, accept_request, headers_of_environ
+from flocktime.integrations._shared.servers import (
+    UNAVAILABLE,
+    headers_of_environ,
+    receive_private,
+    report_unavailable,
+    stranger_in_environ,
+)
 from flocktime.integrations.headers import Received
 
 if TYPE_CHECKING:
@@ -33,8 +42,9 @@ class FlocktimeMiddleware:
     In a view, ``request.META["flocktime.received"]`` is the ``Received`` object of the request. A missing, malformed or rejected
     header never fails a request.
 
+    Without a signature, a request from a public address cannot raise the clock's epoch, and its timestamp may be ahead by only
+    four fifths of the drift limit. With the clock of ``instrument``, the networks in its ``hosts`` do not count as public.
     Set ``FLOCKTIME_PRIVATE_ONLY = True`` to trust only callers in private networks, as ``flocktime.instrument`` does.
-    With the clock of ``instrument``, the networks in its ``hosts`` count as private too.
 
     While the clock cannot issue timestamps (``LeaseExpired``, ``NotReady``), the middleware responds with status 503 and
     ``Retry-After``, without calling the application.
@@ -50,7 +60,7 @@ class FlocktimeMiddleware:
     async_capable = True
 
     def __init__(self, get_response: Callable[[Any], Any]) -> None:
-        self._clock = _configured_clock()
+        self._clock, self._flock = clock_and_flock(_configured_clock())
         self._private_only = getattr(conf.settings, "FLOCKTIME_PRIVATE_ONLY", False)
         self._get_response = get_response
         self._is_async = iscoroutinefunction(get_response)
@@ -78,18 +88,24 @@ class FlocktimeMiddleware:
         if received is None:
             received = getattr(request, "scope", {}).get("flocktime")
         if received is None:
-            forwarded = forwarded_in_environ(meta) if self._private_only else None
-            received = accept_request(
-                self._clock, headers_of_environ(meta), meta.get("REMOTE_ADDR"), forwarded=forwarded
-            )
+            unconnected.is_connected = True
+            headers, sender = headers_of_environ(meta), meta.get("REMOTE_ADDR")
+            try:
+                if self._private_only:
+                    received = receive_private(self._clock, self._flock, headers, sender, forwarded_in_environ(meta))
+                else:
+                    received = receive(
+                        self._clock, self._flock, headers, sender, True, (stranger_in_environ, sender, meta)
+                    )
+            except (LeaseExpired, NotReady) as error:
+                report_unavailable(error)
         meta["flocktime.received"] = received
         return received
 
     def _with_timestamp(self, response: Any, received: Received) -> Any:
         if self._private_only and received.outcome == "absent":
             return response
-        clock, flock = clock_and_flock(self._clock)
-        inject_http(clock, flock, response.headers, None, received)
+        inject_http(self._clock, self._flock, response.headers, None, received)
         return response
 
 

@@ -6,9 +6,9 @@ from contextvars import ContextVar
 from types import ModuleType
 from typing import Any, Final
 
+from flocktime._common.callers import forwarded_in_pairs
 from flocktime.integrations._instrument.wrappers import Function, Patch, require
 from flocktime.integrations._shared import messages, own_hosts
-from flocktime.integrations._shared.callers import forwarded_in_pairs
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import Received

@@ -1,4 +1,4 @@
-"""Tells callers in private networks from strangers, who must neither move a clock nor learn its time."""
+"""Tells callers in private networks from strangers, by the addresses that a request has come from or through."""
 
 from __future__ import annotations
 
@@ -8,7 +8,6 @@ from contextlib import suppress
 from functools import lru_cache
 from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address
 from typing import Any, Final
-from weakref import WeakValueDictionary
 
 Address = IPv4Address | IPv6Address
 Network = IPv4Network | IPv6Network
@@ -19,9 +18,6 @@ _NAMES: Final = frozenset([*_FORWARDING, *(name.encode() for name in _FORWARDING
 _VARIABLES: Final = tuple(f"HTTP_{name.upper().replace('-', '_')}" for name in _FORWARDING)
 #: No address is longer, even with a port and a zone.
 _MAX_CHARACTERS: Final = 80
-
-#: The explicit middleware objects that merge the timestamps of public callers too, by their ids.
-trusting: Final[WeakValueDictionary[int, object]] = WeakValueDictionary()
 
 
 def public_caller(sender: str | None, forwarded: Iterable[str], own: Iterable[Network] = ()) -> Address | None:
