@@ -398,8 +398,8 @@ def flock_durations() -> None:
 def live_page(flock: Flock, buffer: EventBuffer) -> None:
     feed = EventFeed(capacity=10, max_bytes=1 << 20)
     feed.publish(buffer.drain(), buffer.watermark)
-    LivePage(flock, feed, hosts=["example.org"])
-    LivePage(feed)  # type: ignore[arg-type]
+    LivePage(flock, feed, hosts=["example.org"], private_only=True)
+    LivePage(feed, private_only=True)  # type: ignore[arg-type]
     feed.publish([], 5)  # type: ignore[arg-type]
 
 

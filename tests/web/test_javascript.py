@@ -43,7 +43,7 @@ def service() -> Any:
     for path, published in {"/log": events, "/restarted": events[800:]}.items():
         feed = EventFeed()
         feed.publish(published)
-        namespace["app"].mount(path, LivePage(feed=feed))
+        namespace["app"].mount(path, LivePage(feed=feed, private_only=True))
     return namespace["app"]
 
 

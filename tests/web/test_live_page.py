@@ -61,7 +61,7 @@ def test_cuts_and_restarts(replays: bool) -> None:
     while not seen or seen[-1].data != 999:
         feed = EventFeed()
         feed.publish(log[:published] if replays else [])
-        with served(LivePage(feed=feed)) as server:
+        with served(LivePage(feed=feed, private_only=True)) as server:
             for _ in range(5):
                 feed.publish(log[published : published + 60])  # more than it reads, so that a restart may lose some
                 published += 60
@@ -122,7 +122,7 @@ def test_a_reader_that_stops() -> None:
             await send(message)
             sent += len(message.get("body", b""))
 
-        await LivePage(feed=feed)(scope, receive, count)
+        await LivePage(feed=feed, private_only=True)(scope, receive, count)
 
     with served(counted) as server, socket.socket() as reader:
         request_events(server, reader)
@@ -145,7 +145,7 @@ def test_a_reader_that_leaves() -> None:
         return await call_next(request)
 
     with served(app, send_buffer=4096) as server:
-        app.mount("/", LivePage(feed=Endless()))
+        app.mount("/", LivePage(feed=Endless(), private_only=True))
         with socket.socket() as reader:
             request_events(server, reader, receive_buffer=4096)
             until(lambda: are_stopped(server, 1))
@@ -157,7 +157,7 @@ def memory_of_stopped_readers() -> int:
     buffer, feed = EventBuffer(10_000), EventFeed()
     buffer.push_many(["x" * 100] * 10_000)
     feed.publish(buffer.drain())
-    page = LivePage(feed=feed)
+    page = LivePage(feed=feed, private_only=True)
     _, hundred, one = (_memory(page, readers) for readers in (1, 100, 1))  # the first also counts what is needed once
     return hundred - one
 
@@ -196,7 +196,10 @@ def test_readers_that_stop_hold_no_events() -> None:
 )
 def test_refused_requests(path: str, headers: dict[str, str], status: int, text: str) -> None:
     """A foreign ``Host``, a malformed position and an unknown path are answered with the reason."""
-    with served(LivePage(feed=EventFeed())) as server, httpx.Client(base_url=server.url, **CLIENT) as client:
+    with (
+        served(LivePage(feed=EventFeed(), private_only=True)) as server,
+        httpx.Client(base_url=server.url, **CLIENT) as client,
+    ):
         response = client.get(path, headers=headers)
         assert (response.status_code, text in response.text) == (status, True)
         assert client.post("/events").status_code == 405
@@ -204,7 +207,7 @@ def test_refused_requests(path: str, headers: dict[str, str], status: int, text:
 
 def test_a_cookie_for_one_reader() -> None:
     """A header that middleware adds to one response is not in the next one."""
-    page = LivePage(feed=EventFeed())
+    page = LivePage(feed=EventFeed(), private_only=True)
 
     async def with_cookie(scope: Any, receive: Any, send: Any) -> None:
         async def add(message: Any) -> None:
@@ -225,7 +228,7 @@ def test_nothing_compresses_the_events() -> None:
     feed = EventFeed()
     feed.publish([(Clock().now(), "first")])
     with (
-        served(LivePage(feed=feed)) as server,
+        served(LivePage(feed=feed, private_only=True)) as server,
         httpx.stream("GET", f"{server.url}/events", **CLIENT) as response,
     ):
         assert response.headers["Content-Encoding"] == ""
@@ -233,14 +236,53 @@ def test_nothing_compresses_the_events() -> None:
         assert any("first" in text for text in response.iter_text())
 
 
+def test_the_choice_about_public_callers() -> None:
+    """``private_only`` is required, and must be a ``bool``."""
+    with pytest.raises(TypeError, match="needs private_only, because public callers could read the page"):
+        LivePage(feed=EventFeed())
+    with pytest.raises(TypeError, match="private_only must be a bool, not NoneType"):
+        LivePage(feed=EventFeed(), private_only=None)
+
+
+def _status(page: LivePage, path: str, address: str | None, *forwarded: bytes) -> int:
+    """Call the page without a socket. ASGI allows iterators in the scope."""
+    headers = iter([(b"X-Forwarded-For", value) for value in forwarded])
+    client = None if address is None else iter([address, 40_000])
+    scope = {"type": "http", "method": "GET", "path": path, "query_string": b"", "headers": headers, "client": client}
+    send = AsyncMock()
+    asyncio.run(page(scope, AsyncMock(return_value={"type": "http.disconnect"}), send))
+    return send.call_args_list[0].args[0]["status"]
+
+
+@pytest.mark.parametrize("path", ["/", "/status", "/events", "/flocktime.js"])
+def test_public_callers_are_refused(
+    path: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """With ``private_only``, a public address anywhere in the chain gets status 403. One warning covers many requests."""
+    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    page = LivePage(feed=EventFeed(), private_only=True)
+    assert _status(page, path, "11.22.33.44") == 403
+    assert _status(page, path, "10.0.0.7", b"11.22.33.44", b"10.0.0.8") == 403
+    (warning,) = caplog.messages
+    assert "public address 11.22.33.44 with status 403" in warning
+
+
+def test_callers_that_are_served() -> None:
+    """Private callers and Unix sockets always are, and public callers are behind a login."""
+    private, public = (LivePage(feed=EventFeed(), private_only=choice) for choice in (True, False))
+    assert _status(private, "/status", "10.0.0.7", b"192.168.0.3") == 200
+    assert _status(private, "/status", None) == 200
+    assert _status(public, "/status", "10.0.0.7", b"11.22.33.44") == 200
+
+
 def test_hosts_of_a_proxy() -> None:
     """The page serves requests for these names too. A single text instead of a list is an error, as is a page of nothing."""
     feed = EventFeed()
-    with served(LivePage(feed=feed, hosts=["example.org"])) as server:
+    with served(LivePage(feed=feed, hosts=["example.org"], private_only=True)) as server:
         response = httpx.get(f"{server.url}/status", headers={"Host": "example.org"}, **CLIENT)
         assert response.json() == {"feed": True}
     with pytest.raises(TypeError, match=r"write \['example.org'\]"):
-        LivePage(feed=feed, hosts="example.org")
+        LivePage(feed=feed, hosts="example.org", private_only=True)
     with pytest.raises(TypeError, match="needs a Flock, an EventFeed or both"):
         LivePage()
 
@@ -249,7 +291,7 @@ def test_mounted_below_a_path() -> None:
     """A service mounts the page anywhere. It has the status of the flock, and says whether there are events."""
     with Flock(name="orders") as flock, ExitStack() as stack:
         app = FastAPI()
-        app.mount("/admin/flocktime", LivePage(flock, EventFeed()))
+        app.mount("/admin/flocktime", LivePage(flock, EventFeed(), private_only=True))
         server = stack.enter_context(served(app))
         client = stack.enter_context(httpx.Client(base_url=server.url, follow_redirects=True, **CLIENT))
         assert client.get("/admin/flocktime").content == static_file("").body  # type: ignore[union-attr]
@@ -273,7 +315,7 @@ def test_frameworks_that_change_slashes(url: bytes, path: str, status: int, loca
         sent.append(message)
 
     scope = {"type": "http", "method": "GET", "headers": [], "query_string": b"", "path": path, "raw_path": url}
-    asyncio.run(LivePage(feed=EventFeed())(scope, AsyncMock(), send))
+    asyncio.run(LivePage(feed=EventFeed(), private_only=True)(scope, AsyncMock(), send))
     assert (sent[0]["status"], dict(sent[0]["headers"]).get(b"location")) == (status, location)
 
 
@@ -283,7 +325,9 @@ def test_header_names_in_any_case() -> None:
         request = {"method": "GET", "path": "/events", "query_string": b"", "headers": [header]}
         send = AsyncMock()
         asyncio.run(
-            LivePage(feed=EventFeed())({"type": "http", "server": ("127.0.0.1", 80), **request}, AsyncMock(), send)
+            LivePage(feed=EventFeed(), private_only=True)(
+                {"type": "http", "server": ("127.0.0.1", 80), **request}, AsyncMock(), send
+            )
         )
         assert send.call_args_list[0].args[0]["status"] == status
 
@@ -291,5 +335,5 @@ def test_header_names_in_any_case() -> None:
 def test_a_response_ends(monkeypatch: pytest.MonkeyPatch) -> None:
     """A worker that waits for its responses can restart, although a reader that resumes never leaves."""
     monkeypatch.setattr(module, "RESPONSE_S", 0.05)
-    with served(LivePage(feed=Endless())) as server:
+    with served(LivePage(feed=Endless(), private_only=True)) as server:
         assert httpx.get(f"{server.url}/events?resume=1", **CLIENT).text.endswith(": reconnect\n\n")

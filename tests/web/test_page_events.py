@@ -52,7 +52,7 @@ def test_events_and_corrections(browser: Browser) -> None:
     for _ in range(900):  # deeper ones could exhaust the stack of the browser
         nested = [nested]
     publish({"at": 1, "received": 1, "path": MARKUP}, {"at": 70, "received": 70, "path": "/cart", "nested": nested})
-    with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         page.get_by_text("path /cart, nested [[[[[[[[…]]]]]]]]").wait_for()
         assert texts(page, "h1, #events h2") == [
             "Events of this service",
@@ -85,7 +85,7 @@ def test_large_numbers_keep_their_digits(browser: Browser) -> None:
     record = {"at": 1_700_000_000_123_456_789, "order": number}
     feed = EventFeed()
     feed.publish([(Clock().now(), [number, -number, 2**200]), *run.feed([record]), *run.finish()])
-    with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         page.get_by_text(f"[{number}, -{number}, {2**200}]").wait_for()
         assert texts(page, WINDOWS) == [f"latest {number} 1700000000000000000"]
 
@@ -98,7 +98,7 @@ def test_a_text_keeps_its_direction(browser: Browser) -> None:
     feed.publish(
         [(clock.now(), [name, 12349, "end"]) for name in names] + [(clock.now(), {name: 12349}) for name in names]
     )
-    with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         page.locator(EVENTS).nth(2 * len(names) - 1).wait_for()
         order = """cell => {
           const texts = document.createTreeWalker(cell, NodeFilter.SHOW_TEXT), range = document.createRange(), found = [];
@@ -128,7 +128,7 @@ def test_each_key_has_its_own_rows(browser: Browser) -> None:
         [2**60, str(2**60)],
     ]
     keys = [key for group in groups for number, key in enumerate(group, 1) for _ in range(number)]
-    with served(LivePage(feed=counted(keys))) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=counted(keys), private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         page.locator(WINDOWS).nth(9).wait_for()  # the page may be drawn before all chunks have arrived
         assert sorted(texts(page, "#events td:nth-child(3)")) == ["1"] * 5 + ["2"] * 5
         assert page.get_by_text('"7" requests').count() == 1
@@ -145,7 +145,7 @@ def test_each_key_has_its_own_rows(browser: Browser) -> None:
 )
 def test_each_key_has_its_own_label(keys: list[object], browser: Browser) -> None:
     """A reader can tell all rows apart, whatever the types of their keys, also within tuples."""
-    with served(LivePage(feed=counted(keys))) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=counted(keys), private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         page.locator(WINDOWS).nth(len(keys) - 1).wait_for()
         assert len(set(texts(page, f"{WINDOWS} td:first-child"))) == len(keys)
 
@@ -155,7 +155,10 @@ def test_the_busiest_keys_are_visible(browser: Browser, count: int) -> None:
     """With more keys than rows, the page shows the greatest results, and finds the other ones or says that they are missing."""
     keys = [f"/{number:04}" for number in range(count)]
     busiest = keys[count // 3]
-    with served(LivePage(feed=counted([*keys, busiest]))) as server, opened(browser, f"{server.url}/") as page:
+    with (
+        served(LivePage(feed=counted([*keys, busiest]), private_only=True)) as server,
+        opened(browser, f"{server.url}/") as page,
+    ):
         page.get_by_text("more rows have smaller results").wait_for()
         page.get_by_text(f"{busiest} requests").wait_for()
         assert len(texts(page, WINDOWS)) == 20
@@ -179,7 +182,7 @@ def test_long_texts_fit(browser: Browser) -> None:
     feed.publish(
         [(Clock().now(), {"url": url}), *run.feed([{"at": 1_700_000_000_000_000_000, "url": url}, {}]), *run.finish()]
     )
-    with served(LivePage(feed=feed)) as server:
+    with served(LivePage(feed=feed, private_only=True)) as server:
         for width in (320, 1200):
             with opened(browser, f"{server.url}/", viewport={"width": width, "height": 640}) as page:
                 page.locator("#events .aside").wait_for()
@@ -205,7 +208,7 @@ def test_a_hidden_page_has_no_connection(browser: Browser) -> None:
         )
 
     publish("first")
-    with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         page.get_by_text("first").wait_for()
         show(page, is_visible=False)
         until(lambda: not feed._wakers)
@@ -229,7 +232,7 @@ def test_an_open_page_does_not_grow(browser: Browser, campaign: bool) -> None:
         return f"number {found[-1][1]['number']}, "
 
     publish(1)
-    with served(LivePage(feed=feed)) as server, opened(browser, f"{server.url}/") as page:
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
         tools = page.context.new_cdp_session(page)
         tools.send("Performance.enable")
         for note in [""] * (90 if campaign else 2) + ["x" * 60_000]:

@@ -33,7 +33,7 @@ def response(feed: EventFeed, query: str = "", **headers: str) -> AsyncIterator[
     """The body with which a ``LivePage`` answers."""
     pairs = [(name.replace("_", "-").encode(), value.encode()) for name, value in headers.items()]
     scope = {"method": "GET", "path": "/events", "query_string": query.encode(), "headers": pairs}
-    body = LivePage(feed=feed)._answer(scope)
+    body = LivePage(feed=feed, private_only=True)._answer(scope)
     assert isinstance(body, AsyncIterator)
     return body
 
@@ -93,7 +93,7 @@ def test_an_endless_response_ends_with_uvicorn(cause: str, monkeypatch: pytest.M
     """A plain reader does not block the restart of a worker."""
 
     async def main() -> None:
-        server: Any = uvicorn.Server(uvicorn.Config(LivePage(feed=EventFeed()), log_config=None))
+        server: Any = uvicorn.Server(uvicorn.Config(LivePage(feed=EventFeed(), private_only=True), log_config=None))
         async with await asyncio.get_running_loop().create_server(asyncio.Protocol, "127.0.0.1", 0) as listener:
             server.servers = [listener]
             monkeypatch.setattr(signal, "getsignal", lambda _: server.handle_exit)

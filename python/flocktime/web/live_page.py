@@ -7,7 +7,10 @@ from http import HTTPStatus
 from typing import Any, Final
 from urllib.parse import parse_qsl
 
-from flocktime._common.errors import InvalidTimestamp, short_repr
+from flocktime._common.arguments import checked_bool
+from flocktime._common.callers import forwarded_in_pairs, public_caller
+from flocktime._common.errors import InvalidTimestamp, clean, short_repr
+from flocktime._common.log import is_due, logger
 from flocktime.flock import Flock
 from flocktime.web.feed import EventFeed
 from flocktime.web.files import Response, is_loopback, refusal, refuse, static_file
@@ -17,31 +20,51 @@ Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]
 Send = Callable[[Message], Awaitable[None]]
 
+#: Python's own error for a missing argument would not explain the choice.
+_REQUIRED: Final[Any] = ...
+
 
 class LivePage:
     """An ASGI application that serves the live page of ``flocktime node --status``, together with your service's events.
 
-    The page has no authentication and shows the names and addresses of all peers. Protect it with middleware or a proxy:
-    FastAPI's ``dependencies`` do not apply to mounts. To serve events to your users, call ``EventFeed.stream`` in a route.
+    The page has no authentication, and shows the names and addresses of all peers and every event of the feed. To serve events
+    to your users, call ``EventFeed.stream`` in a route.
 
     Args:
         flock: This process's flock. If ``None``, the page shows only events.
         feed: The events to show. If ``None``, the page shows only the flock.
+        private_only: Required. If ``True``, a request gets status 403 if it comes from a public address, or if a proxy has
+            forwarded it for one. Pass ``False`` only if your middleware or proxy demands a login for the page. FastAPI's
+            ``dependencies`` do not apply to mounts.
         hosts: Additional ``Host`` header values to accept when serving on a loopback address. You need this behind a local
             reverse proxy that forwards the header. ``localhost`` and loopback addresses are always accepted.
 
     Raises:
-        TypeError: An argument has an invalid type, or neither ``flock`` nor ``feed`` is given.
+        TypeError: An argument has an invalid type, ``private_only`` is missing, or neither ``flock`` nor ``feed`` is given.
 
     >>> from flocktime.web import EventFeed
-    >>> page = LivePage(feed=EventFeed())       # with FastAPI: app.mount("/flocktime", page)
+    >>> page = LivePage(feed=EventFeed(), private_only=True)       # with FastAPI: app.mount("/flocktime", page)
     """
 
-    def __init__(self, flock: Flock | None = None, feed: EventFeed | None = None, *, hosts: Iterable[str] = ()) -> None:
+    def __init__(
+        self,
+        flock: Flock | None = None,
+        feed: EventFeed | None = None,
+        *,
+        private_only: bool = _REQUIRED,
+        hosts: Iterable[str] = (),
+    ) -> None:
         if not (isinstance(flock, Flock | None) and isinstance(feed, EventFeed | None) and (flock or feed)):
             raise TypeError(
                 f"LivePage needs a Flock, an EventFeed or both, got {short_repr(flock)} and {short_repr(feed)}"
             )
+        if private_only is _REQUIRED:
+            raise TypeError(
+                "LivePage needs private_only, because public callers could read the page, with its events and addresses. "
+                "Pass private_only=True to refuse them, or private_only=False if your middleware or proxy demands a login. "
+                "FastAPI's dependencies do not protect a mounted page"
+            )
+        self._private_only = checked_bool("private_only", private_only)
         if isinstance(hosts, str):
             raise TypeError(f"hosts must be a list of names, not one text: write [{hosts!r}]")
         self._history = None if flock is None else History(flock)
@@ -51,7 +74,9 @@ class LivePage:
     async def __call__(self, scope: Message, receive: Receive, send: Send) -> None:
         if scope["type"] != "http":
             raise ValueError(f"LivePage answers HTTP requests only, not {scope['type']}")
-        answer = self._answer(scope)  # a function, so that its variables do not live as long as the stream
+        answer: Response | AsyncIterator[bytes] | None = _refuse_public_caller(scope) if self._private_only else None
+        if answer is None:
+            answer = self._answer(scope)  # a function, so that its variables do not live as long as the stream
         if isinstance(answer, Response):
             await send(_start(answer))
             await send({"type": "http.response.body", "body": answer.body})
@@ -86,6 +111,22 @@ class LivePage:
         if self._history is None:
             return Response(HTTPStatus.OK, "application/json", b'{"feed": true}\n')
         return self._history.respond(query, feed=self._feed is not None)
+
+
+def _refuse_public_caller(scope: Message) -> Response | None:
+    """The response to a request that has come from or through a public address. ``None``: serve the request."""
+    headers = scope["headers"] = list(scope["headers"])  # ASGI allows iterators, which can be read only once
+    sender = next(iter(scope.get("client") or ()), None)
+    address = public_caller(sender, forwarded_in_pairs(headers))
+    if address is None:
+        return None
+    if is_due("public callers of LivePage", every_s=60):
+        logger().warning(
+            "LivePage answered a request from the public address %s with status 403. If your middleware or proxy demands a "
+            "login for the page, pass private_only=False",
+            clean(str(address)),
+        )
+    return refuse(HTTPStatus.FORBIDDEN, "this page is available only from private networks")
 
 
 def _start(response: Response, *, has_length: bool = True) -> Message:
