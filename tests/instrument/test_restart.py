@@ -6,7 +6,7 @@ from types import SimpleNamespace
 
 import pytest
 
-from flocktime import Clock
+from flocktime import Clock, Flock
 from flocktime._common import lease_lead
 from flocktime.integrations._instrument import environment
 from flocktime.testing import ManualSource, SkewedSource
@@ -71,3 +71,16 @@ def test_opening_a_restarted_page_waits(ahead_s, options, waits, tmp_path, monke
     monkeypatch.setattr(lease_lead, "time", SimpleNamespace(sleep=slept.append))
     workers = [Clock.open(page, **options) for _ in range(2)]
     assert slept == waits * len(workers)
+
+
+def test_a_member_on_a_restarted_page_waits_at_its_first_use(tmp_path, monkeypatch):
+    """The constructor must not block, so that the member synchronises meanwhile."""
+    page, slept = tmp_path / "page", []
+    run_python("-c", USE_PAGE_AND_CRASH, page, str(time.time_ns() // 1000))
+    memory(page).unlink()
+    monkeypatch.setattr("flocktime.flock.flock.wait_out_lead", slept.append)
+    monkeypatch.setattr(lease_lead, "wait_out_lead", slept.append)
+    with Flock(page=page) as flock:
+        assert not slept
+        clocks = [flock.clock, flock.clock]
+    assert slept == clocks[:1]

@@ -152,3 +152,13 @@ def test_other_flocks_stop_no_dropped_member():
 def test_which_addresses_are_in_conflict(one, other, expected):
     """A dropped member is stopped only if its socket is in the way."""
     assert are_in_conflict(one, other) == are_in_conflict(other, one) == expected
+
+
+@needs_pages
+def test_the_end_of_a_dropped_publisher_is_logged(tmp_path, caplog):
+    """The clocks of other processes on its host page lose the flock's time. A member that was closed logs nothing."""
+    Flock(HERE, name="closed", page=tmp_path / "page").close()
+    Flock(HERE, name="dropped", page=tmp_path / "page")
+    gc.collect()
+    until(lambda: "flock member dropped has stopped" in caplog.text)
+    assert "flock member closed" not in caplog.text

@@ -11,6 +11,7 @@ import weakref
 from collections.abc import Callable, Iterable
 
 from flocktime._backend import Clock, FlockMember
+from flocktime._common.errors import clean
 from flocktime.flock._listening import are_in_conflict
 from flocktime.flock.problems import ProblemLog
 from flocktime.flock.status import FlockStatus, StateChange, read_status
@@ -50,7 +51,13 @@ class RunningMember:
 
     def log_problems(self, clock: Clock, every_s: float) -> None:
         """Start the thread that logs the member's problems."""
-        self._problems = ProblemLog(clock, self.status, every_s)
+        drop_warning = None
+        if self._page is not None:  # Other processes may still use the host page, which this process cannot see.
+            drop_warning = (
+                f"flock member {clean(self._name)} has stopped, because its Flock and its clock were garbage-collected. It no "
+                f"longer synchronises the host page {self._page}. Keep a reference to the Flock until you close it"
+            )
+        self._problems = ProblemLog(clock, self.status, every_s, drop_warning)
 
     def look_up_peers(self, find: Callable[[], Iterable[str]], every_s: float) -> None:
         """Start a ``PeerLookup``. The member then runs until it is closed."""
