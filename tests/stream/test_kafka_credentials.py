@@ -114,13 +114,11 @@ def test_a_callback_that_cannot_be_called_is_refused(callback):
         real_member({"error_cb": callback})
 
 
-@pytest.mark.parametrize(
-    ("nested", "lines"), [({"auto.offset.reset": "earliest"}, 1), ({"auto.offset.reset": "error"}, 0), ({}, 0)]
-)
-def test_a_nested_offset_reset_causes_one_warning(cluster, report_at_each_poll, caplog, nested, lines):
-    """The client lets that setting win, and would then skip deleted messages silently."""
-    report_at_each_poll(KafkaError(KafkaError._TRANSPORT))
-    cluster.config["default.topic.config"] = nested
-    for _ in range(2):
-        list(cluster.results(MINUTES, 1))
-    assert sum("Remove it from default.topic.config" in each for each in caplog.messages) == lines
+def test_nested_settings_apply_unless_results_needs_its_own():
+    """With a nested ``auto.offset.reset``, the client would skip deleted messages silently. The caller's dictionary is unchanged."""
+    nested = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "consume.callback.max.messages": 7}
+    config = {"default.topic.config": nested}
+    settings = _member.consumer_settings(config)
+    assert [settings[name] for name in nested] == ["error", True, 7]
+    assert "default.topic.config" not in settings
+    assert config == {"default.topic.config": nested}

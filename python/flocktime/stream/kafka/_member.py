@@ -6,7 +6,6 @@ Each method here checks the result of its own call, so callers see only valid va
 
 from __future__ import annotations
 
-import math
 from collections import defaultdict
 from collections.abc import Callable, Iterable
 from inspect import isbuiltin
@@ -66,6 +65,9 @@ class Fetched(NamedTuple):
 
 def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
     """Combine flocktime's defaults, the caller's settings, and the settings that flocktime needs."""
+    # The client would merge this deprecated dictionary over all other settings, including flocktime's own.
+    config = dict(config)
+    config.update(config.pop("default.topic.config", {}))
     defaults: dict[str, Any] = {}
     if config.get("group.protocol") != "consumer":
         defaults["partition.assignment.strategy"] = "cooperative-sticky"
@@ -74,23 +76,8 @@ def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
     return defaults | config | _OWN_SETTINGS
 
 
-def _warn_of_nested_offset_reset(config: dict[str, Any], topic: str) -> None:
-    """The client merges the deprecated ``default.topic.config`` over the other settings, also over ``_OWN_SETTINGS``."""
-    reset = config.get("default.topic.config", {}).get("auto.offset.reset", "error")
-    if reset != "error" and is_due(("nested offset reset", topic), math.inf):
-        logger("flocktime.stream").warning(
-            "%s: auto.offset.reset is %r, so this member can skip deleted messages without raising RecordsDeleted. "
-            "Remove it from default.topic.config",
-            topic,
-            reset,
-        )
-
-
 def _collecting_errors(settings: dict[str, Any], errors: list[KafkaError]) -> dict[str, Any]:
     """Return the settings with an ``error_cb`` that appends to ``errors``, and then calls the caller's ``error_cb``."""
-    settings = dict(settings)
-    # The client merges this deprecated dictionary over the other settings, so an ``error_cb`` in it would replace ours.
-    settings.update(settings.pop("default.topic.config", {}))
     if "error_cb" not in settings:
         # A signal handler would run inside a Python function, and confluent-kafka turns the handler's exception, such as
         # ``KeyboardInterrupt``, into a ``SystemError``. No handler runs inside a built-in method.
@@ -129,7 +116,6 @@ class Member:
         on_revoke: Callable[[list[int]], None],
     ) -> None:
         settings = consumer_settings(config)
-        _warn_of_nested_offset_reset(config, topic.name)
         self._errors: list[KafkaError] = []
         self._consumer = Consumer(_collecting_errors(settings, self._errors))
         self._topic = topic
