@@ -71,6 +71,15 @@ def test_each_way_to_list_peers_counts(ahead, way):
         assert is_right(flock.clock)
 
 
+def test_a_use_before_the_first_peers_does_not_count(ahead):
+    """A program may hand the clock to its buffers first, and discover its peers afterwards."""
+    start, members = ahead
+    with start() as flock:
+        early = flock.clock
+        flock.set_peers([each.address for each in members])
+        assert flock.clock is early and is_right(early)
+
+
 @pytest.fixture
 def slept(monkeypatch):
     """Simulate the time of the wait, and return the list of its pauses."""
