@@ -5,7 +5,6 @@ import threading
 from contextlib import suppress
 from types import SimpleNamespace
 
-from flocktime.stream._table.sources import redirect_of
 from flocktime.stream.kafka import results as kafka_results
 from flocktime.stream.kafka._group import Group
 from flocktime.stream.redis import _scripts
@@ -85,7 +84,7 @@ class KafkaMember:
         source = kafka_results(
             history.query(), {"group.id": "g"}, "t", records=lambda message: message.value(), aside=id
         )
-        self.reader = reader = redirect_of(source).__self__
+        self.reader = reader = source.unstarted
         self.table = database.table(run=source)
         reader.store_in(self.table._store)
         topic = SimpleNamespace(name="t", id="id", describe=list, offsets_at=self.offsets_at)

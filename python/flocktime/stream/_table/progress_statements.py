@@ -34,6 +34,8 @@ SELECT_TOKENS: Final = f"SELECT partition, token FROM flocktime_progress WHERE {
 UPDATE: Final = """UPDATE flocktime_progress SET complete_until = :complete_until, idle_until = :idle_until,
     updated_at = CURRENT_TIMESTAMP, records = :records, late = :late, bad = :bad, details = :details, token = :token
     WHERE table_name = :name AND partition = :partition"""
+UPDATE_DETAILS: Final = """UPDATE flocktime_progress SET details = :details, token = :token
+    WHERE table_name = :name AND partition = :partition"""
 SAVE: Final = """INSERT INTO flocktime_checkpoints (table_name, partition, position, state)
     VALUES (:name, :partition, :position, :state)
     ON CONFLICT (table_name, partition) DO UPDATE SET position = excluded.position, state = excluded.state"""

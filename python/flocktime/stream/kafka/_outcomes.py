@@ -30,6 +30,10 @@ class MessageAside(Aside):
         return f"{super().__repr__().removesuffix(')')}, topic={self.topic!r}, partition={self.partition})"
 
 
+class Replayed(Aside):
+    """A bad record of the replay. Its offset was committed earlier, but a changed query may have rejected it only now."""
+
+
 def located(aside: Aside, topic: str, partition: int) -> MessageAside:
     """Return a copy of the aside that also contains the topic and the partition of its message."""
     found = MessageAside(*aside)

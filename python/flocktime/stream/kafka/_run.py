@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import Any
 
+from flocktime.stream._engine.asides import is_bad_record
 from flocktime.stream._engine.engine import BATCH
 from flocktime.stream._open_windows.base import new_tuple
 from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
@@ -21,6 +22,7 @@ from flocktime.stream.kafka._handover import Handover
 from flocktime.stream.kafka._idle import Idle, IdleWindows
 from flocktime.stream.kafka._limits import Limits
 from flocktime.stream.kafka._marks import Mark, Marks
+from flocktime.stream.kafka._outcomes import Replayed
 from flocktime.stream.kafka._output import CommitPoint, Item, Output
 from flocktime.stream.kafka._start import Start
 from flocktime.stream.kafka._timing import NO_TIME
@@ -37,6 +39,7 @@ class PartitionRun:
     Attributes:
         position, end, ready, epoch, is_whole: As in the public ``Partition``.
         silent_from: The monotonic time, in seconds, from which the partition is considered idle.
+        emits_replayed: Whether the bad records of the replay are emitted, as ``Replayed``.
         feed: Decodes the messages, adds their records to the windows, and counts the records that were dropped.
     """
 
@@ -52,6 +55,7 @@ class PartitionRun:
             self.epoch = start.committed.leader_epoch
         self.silent_from = math.inf
         self.is_whole = start.is_whole
+        self.emits_replayed = False
         self.feed = MessageFeed(query, decode, records, limits)
         #: The metadata of the latest ordinary commit. ``CommitGuard`` makes later commits repeat it while the query seems wrong.
         self._last_metadata = start.metadata
@@ -242,6 +246,8 @@ class PartitionRun:
                 self._note_aside(outcome, position - 1)
                 if is_new or is_handed_over:
                     found.append(outcome if outcome.position is None else outcome._replace(position=position - 1))
+                elif self.emits_replayed and is_bad_record(outcome):
+                    found.append(Replayed(*outcome._replace(position=position - 1)))
             elif self._gap.affects(outcome):
                 if is_new or is_handed_over:
                     found += self._gap.asides_for(outcome)

@@ -5,14 +5,19 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
 from typing import Protocol
 
+from flocktime.stream._engine.asides import refuse_if_bad
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
-from flocktime.stream.redis._entries import Batch
+from flocktime.stream.redis._entries import Batch, Entry, with_id
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._steps import Steps
+
+#: Returns the entry that an aside's record came from, or ``None`` if the aside has no record, or is from a checkpoint.
+EntryOf = Callable[[Aside], Entry | None]
 
 
 class Sink(Protocol):
@@ -32,6 +37,9 @@ class Sink(Protocol):
 
     def note_omitted(self, pane: Pane, /) -> None:
         """Tell the sink that it will not receive this pane, because the window may lack trimmed entries."""
+
+    def claim_asides(self, engine: Engine, entry_of: EntryOf, /) -> None:
+        """Handle the waiting asides, for which there is no ``aside`` function, before a checkpoint passes their entries."""
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         """Receive an outcome, and return the pane that the collector must yield, if any."""
@@ -66,6 +74,12 @@ class CallerSink:
 
     def note_omitted(self, _pane: Pane) -> None:
         pass
+
+    def claim_asides(self, engine: Engine, entry_of: EntryOf) -> None:
+        """Raise for a bad record now. At its delivery, a checkpoint could already have passed its entry."""
+        for outcome in engine.windows.outcomes:
+            if isinstance(outcome, Aside) and (entry := entry_of(outcome)):
+                refuse_if_bad(with_id(outcome, entry))
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         return self._replay.link(outcome) if isinstance(outcome, Pane) else None
