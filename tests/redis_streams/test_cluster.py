@@ -8,7 +8,15 @@ import redis
 from flocktime import Clock
 from flocktime.stream.redis import Writer
 from tests.addresses import free_port
-from tests.redis_streams.collecting import PATIENCE_S, set_constants, stored_events
+from tests.redis_streams.collecting import (
+    PAST,
+    PATIENCE_S,
+    fill,
+    set_constants,
+    stored_events,
+    wait_for_calls,
+    wait_for_checkpoint,
+)
 from tests.waiting import until
 
 
@@ -59,6 +67,21 @@ def test_an_idle_writer_notices_a_failover(nodes, monkeypatch, caplog):
         until(lambda: replica.client.xlen("events") >= 4)
     assert stored_events(replica.client) == [{"number": number} for number in range(4)]
     assert "Redis has lost 3 acknowledged events" in caplog.text
+
+
+def test_the_longest_retention_applies_in_a_cluster(nodes, collect):
+    """Two queries share their retentions through the stream's own key."""
+    primary, _ = nodes
+    primary.client.config_set("stream-node-max-entries", 1)
+    fill(primary.client, 10, start=PAST - 7_200_000)
+    last = fill(primary.client, 10, start=PAST)
+    with redis.RedisCluster("127.0.0.1", primary.port, socket_timeout=10) as cluster:
+        collect(client=cluster, name="billing", retention=7200).reach(20).stop()
+        dashboard = collect(client=cluster, retention=0)
+        wait_for_checkpoint(primary.client, last)
+        wait_for_calls(primary.client, "xtrim")
+        dashboard.stop()
+    assert primary.client.xlen("events") == 10
 
 
 JOB = """

@@ -46,6 +46,56 @@ def test_a_stopped_query_keeps_its_unread_entries(client, collect):
     trimmer.until(lambda: client.xlen("events") == 0)
 
 
+def run_trimmer(client, collect):
+    """Let a query with a retention of 0 read and trim the stream, and return the number of remaining entries."""
+    last = fill(client, 1, start=PAST + 1000)
+    trimmer = collect(retention=0)
+    wait_for_checkpoint(client, last)
+    wait_for_calls(client, "xtrim")
+    trimmer.stop()
+    return client.xlen("events")
+
+
+def test_the_longest_retention_applies(client, collect, caplog):
+    """That also holds while the collector with that retention is down. The other collector warns once."""
+    fill(client, 10, start=PAST - 7_200_000)
+    fill(client, 10, start=PAST)
+    collect(name="billing", retention=7200).reach(20).stop()
+    assert run_trimmer(client, collect) == 11
+    [warning] = [message for message in caplog.messages if "longer retention" in message]
+    assert "for 7200 s instead of 0 s, because the group 'flocktime:billing'" in warning
+
+
+@pytest.mark.parametrize(("retention", "kept"), [(None, 1), (60, 1), (172_800, 11)])
+def test_a_restart_replaces_the_retention_of_a_query(client, collect, retention, kept):
+    """A retention that no program passes any longer has no effect. Only the unread entry stays in any case."""
+    fill(client, 10, start=PAST)
+    collect(name="report", retention=86_400).reach(10).stop()
+    restarted = collect(name="report", retention=retention)
+    wait_for_calls(client, "xrange")
+    restarted.stop()
+    assert run_trimmer(client, collect) == kept
+
+
+def test_a_retired_query_has_no_retention(client, collect, caplog):
+    """The warning about its unread entries does not wait for its long retention, and the advice ends that retention too."""
+    fill(client, 10, start=PAST)
+    collect(name="retired", retention=86_400).reach(10).stop()
+    assert run_trimmer(client, collect) == 11
+    [warning] = [message for message in caplog.messages if "cannot be trimmed" in message]
+    follow_advice(client, warning)
+    assert run_trimmer(client, collect) == 0
+
+
+def test_a_refused_collector_changes_no_retention(client, collect):
+    """A deployment with an incompatible query fails before it withdraws the retention of its predecessor."""
+    fill(client, 10, start=PAST)
+    collect(name="billing", retention=86_400).reach(10).stop()
+    with pytest.raises(fs.InvalidState):
+        collect(RUNNING_COUNT, name="billing", retention=None).join()
+    assert run_trimmer(client, collect) == 11
+
+
 def test_another_group_keeps_its_pending_entries_until_it_is_destroyed(client, collect, caplog):
     """Unacknowledged entries are kept with a warning, whose advice lets trimming continue."""
     last = fill(client, 10, start=PAST, step=1)
