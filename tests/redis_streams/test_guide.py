@@ -114,11 +114,21 @@ def test_the_programs_are_short(page, name, most):
 
 
 def test_the_pipeline_in_one_file_stores_a_path(python, server):
-    """Only its port, its file and its waits are replaced. With the lateness, a stalled writer's event still counts."""
-    changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ("Session(5)", "Session(1), lateness=90")
+    """Only its port, its file and its waits are replaced."""
+    changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ("Session(5)", "Session(1)")
     program = source(GUIDE, "demo.db", ("demo.db", "results.db"), *changes)
     wait_until(rows, python("service", "-c", program))
     assert rows() == [("7", {"steps": ["paid"]})]
+
+
+def test_the_pipeline_in_one_file_counts_the_events_of_an_outage(python, server):
+    """An event that has waited for a minute in its writer's buffer is in a row, instead of among the asides."""
+    ms = 1000 * (server.client.time()[0] - 120)
+    add(server, ms, {"order": 6, "step": "paid"}, delay_ms=60_000)
+    changes = ("Redis(", f"Redis('127.0.0.1', {server.port}, "), ('"demo"', '"events"')
+    program = source(GUIDE, "demo.db", ("demo.db", "results.db"), *changes)
+    wait_until(rows, python("service", "-c", program))
+    assert rows()[0] == ("6", {"steps": ["paid"]})
 
 
 @pytest.mark.parametrize("user", ["service", "collector"])
