@@ -26,6 +26,9 @@ writer = Writer(client, "events", clock=Clock())
 
 def work(job, pause_ms=200):
     client.client_pause(pause_ms, all=False)
+    push_all(job)
+
+def push_all(job):
     for n in range({EVENTS}):
         writer.push(dict(job=job, n=n))
 """
@@ -48,19 +51,54 @@ def worker_exit(server, worker):
         service.work(f"exit {worker.age}")
 """
 
-ASGI = """
-import asyncio, contextlib, fastapi
+#: The application pushes in its own shutdown code too.
+FASTAPI = """
+import contextlib, fastapi
 
 @contextlib.asynccontextmanager
 async def lifespan(app):
     yield
-    await asyncio.to_thread(writer.flush)
+    work("shutdown", 600)
 
 app = fastapi.FastAPI(lifespan=lifespan)
 
 @app.get("/a")
 async def handle():
     work("/a", 600)
+"""
+
+#: Django does not support the lifespan protocol.
+DJANGO = """
+import django.conf, django.core.asgi, django.http, django.urls
+
+def handle(request):
+    work("/a", 600)
+    return django.http.HttpResponse()
+
+django.conf.settings.configure(ROOT_URLCONF=__name__, ALLOWED_HOSTS=["127.0.0.1"])
+urlpatterns = [django.urls.path("a", handle)]
+app = django.core.asgi.get_asgi_application()
+"""
+
+HOOKS = {
+    "instrument": "import flocktime; flocktime.instrument()",
+    "middleware": "from flocktime.integrations.asgi import FlocktimeMiddleware; app = FlocktimeMiddleware(app, Clock())",
+}
+
+#: Only the thread pool pushes at first. It also waits for Redis there, if the argument says so.
+GEVENT_POOL = """
+import gevent, sys
+
+def task():
+    push_all("pool")
+    if sys.argv[1] == "flush":
+        writer.flush(30)
+
+if sys.argv[1] == "spawn":
+    gevent.get_hub().threadpool.apply(lambda: gevent.spawn(task).get())
+else:
+    gevent.get_hub().threadpool.apply(task)
+work("greenlet")
 """
 
 CELERY = """
@@ -190,14 +228,28 @@ def test_preloaded_gunicorn_workers_lose_nothing(client, python, service, listen
     assert_complete(client, "import", "/a", "/b", "/c", "exit 1", "exit 2")
 
 
-def test_uvicorn_loses_nothing_with_a_flush_in_its_lifespan(client, python, service, listener):
-    """All events of a request are stored after uvicorn receives SIGTERM."""
-    service(ASGI)
+@pytest.mark.parametrize("hook", HOOKS)
+@pytest.mark.parametrize(
+    ("application", "jobs"), [(FASTAPI, ["/a", "shutdown"]), (DJANGO, ["/a"])], ids=["FastAPI", "Django"]
+)
+def test_uvicorn_loses_nothing(client, python, service, listener, *, hook, application, jobs):
+    """All events are stored after uvicorn receives SIGTERM, although the application never calls ``flush``."""
+    service(application + HOOKS[hook])
     process = python("-m", "uvicorn", "--fd", listener.fileno(), "service:app", pass_fds=[listener.fileno()])
     get(listener, "/a")
     process.terminate()
     process.wait(PATIENCE_S)
-    assert_complete(client, "/a")
+    assert_complete(client, *jobs)
+
+
+@pytest.mark.parametrize("action", ["push", "flush", "spawn"])
+def test_the_first_push_can_run_in_the_thread_pool_of_gevent(client, python, tmp_path, action):
+    """The events from the pool and the later events from a greenlet are all stored."""
+    pytest.importorskip("gevent")
+    program = "import gevent.monkey; gevent.monkey.patch_all()" + SERVICE + GEVENT_POOL
+    (tmp_path / "service.py").write_text(program)
+    assert python("service.py", action).wait(PATIENCE_S) == 0
+    assert_complete(client, "pool", "greenlet")
 
 
 def test_a_celery_worker_loses_nothing(client, python, service, tmp_path):
