@@ -135,14 +135,14 @@ def test_durations(data, seconds, unit, read, q):
 
 @given(st.data(), st.sampled_from([*INTEGERS, "bool", "float32", "float64"]))
 def test_arrays(data, dtype):
-    """``mean`` is NumPy's mean, and ``sum`` is NumPy's sum in the type of the arrays. A NaN element is not skipped."""
+    """``mean`` is NumPy's mean, and ``sum`` is NumPy's sum, in ``int64`` for smaller integers. A NaN element is not skipped."""
     values = elements(dtype)
     if dtype.startswith("float"):
         values |= st.just(math.nan)
     table = np.array(data.draw(st.lists(st.tuples(values, values), min_size=1, max_size=10)), dtype)
     found = in_any_order(data, [*table, None, math.nan], sum=fs.sum("value"), mean=fs.mean("value"))
-    total = table.sum(axis=0, dtype=dtype)
-    sometimes(dtype in INTEGERS and (total != table.sum(axis=0)).any(), "the total wraps around")
+    total = table.sum(axis=0, dtype=dtype if dtype.startswith("float") or dtype == "uint64" else "int64")
+    sometimes(dtype in INTEGERS and (total != table.sum(axis=0, dtype=dtype)).any(), "the total exceeds its type")
     np.testing.assert_array_equal(found["sum"], total, strict=True)
     np.testing.assert_array_equal(found["mean"], table.mean(axis=0), strict=True)
 

@@ -176,6 +176,42 @@ def test_rows_without_a_first_value_need_no_comparable_rest(text, window):
         assert aggregated(order, window, **extremes(text)) == {"min": rows[2], "max": rows[2]}
 
 
+class Detection:
+    """Like a model of pydantic, it is iterable, and its ``==`` compares all fields."""
+
+    def __init__(self, score, box):
+        self.score, self.box = score, box
+
+    def __iter__(self):
+        return iter((self.score, self.box))
+
+    def __lt__(self, other):
+        return self.score < other.score
+
+    def __eq__(self, other):
+        return tuple(self) == tuple(other)
+
+    __hash__ = None
+
+
+class DetectionRow(namedtuple("DetectionRow", "score box")):
+    def __lt__(self, other):
+        return self.score < other.score
+
+    def __gt__(self, other):
+        return self.score > other.score
+
+
+@EVERY_WINDOW
+@TEXT_OR_NOT
+@pytest.mark.parametrize("make", [Detection, DetectionRow])
+def test_a_tie_needs_only_the_order(make, text, window):
+    """``==`` raises for these values, because they contain arrays. The first value wins, and no record is rejected."""
+    values = [make(90, np.array([place, 1])) for place in range(3)]
+    found = aggregated(values, window, **extremes(text))
+    assert found["min"] is found["max"] is values[0]
+
+
 @EVERY_WINDOW
 @pytest.mark.parametrize("shortest", [duration(1, "s"), timedelta(seconds=1)], ids=repr)
 def test_a_quantile_of_whole_seconds_is_not_too_low(shortest, window):

@@ -65,7 +65,7 @@ def test_a_changed_choice_needs_a_new_name(fold, text):
 @pytest.mark.parametrize(
     ("fold", "values", "warnings"),
     [
-        (fs.max, ["9,5", "10,2"], 1),
+        (fs.max, ["9 bar", "10 bar"], 1),
         (fs.max, ["9 bar", "low", "off"], 1),
         (fs.min, ["EU", "NA"], 0),
         (fs.distinct, ["EU", "NA"], 1),

@@ -31,7 +31,7 @@ def winner(earlier: Any, later: Any, is_before: IsBefore) -> Any:
             return earlier
         if is_before(later, earlier):
             return later
-        if earlier == later:
+        if _is_tie(earlier, later):
             return earlier
     except (TypeError, InvalidOperation) as error:
         raise_interrupt(error)
@@ -40,6 +40,19 @@ def winner(earlier: Any, later: Any, is_before: IsBefore) -> Any:
     if isinstance(earlier, ROWS) and isinstance(later, ROWS):
         return later if _row_is_before(later, earlier, is_before) else earlier
     return later if is_before(later, earlier) else earlier
+
+
+def _is_tie(earlier: Any, later: Any) -> Any:
+    """Whether two values, of which neither is before the other, need no comparison item by item.
+
+    Only plain rows are tested with ``==``. Another class may define nothing but its order, and its ``==`` may raise.
+    """
+    kind = type(earlier)
+    if kind in ROWS:
+        return earlier == later
+    if any(kind.__lt__ is row.__lt__ and kind.__gt__ is row.__gt__ for row in ROWS):  # such as a named tuple
+        return False
+    return not _begins_with_missing(earlier) and not _begins_with_missing(later)
 
 
 def _begins_with_missing(value: Any) -> bool:
