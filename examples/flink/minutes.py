@@ -48,11 +48,16 @@ def connect(address: str, connector: Path, checkpoints: Path) -> TableEnvironmen
 
 def create_tables(flink: TableEnvironment, brokers: str) -> None:
     """Declare the three topics as tables."""
+    # Flink's JSON format would fail on a malformed message. Here, its columns are NULL, so the message becomes an aside.
     flink.execute_sql(f"""
-        CREATE TABLE records (pump STRING, `at` BIGINT, bar DOUBLE) WITH (
+        CREATE TABLE records (
+            message STRING,
+            pump AS JSON_VALUE(message, '$.pump'),
+            `at` AS TRY_CAST(JSON_VALUE(message, '$.at') AS BIGINT),
+            bar AS TRY_CAST(JSON_VALUE(message, '$.bar') AS DOUBLE)
+        ) WITH (
             'connector' = 'kafka', 'topic' = 'readings', 'properties.bootstrap.servers' = '{brokers}',
-            'properties.group.id' = 'readings-flink', 'properties.isolation.level' = 'read_committed',
-            'scan.startup.mode' = 'earliest-offset', 'format' = 'json', 'json.ignore-parse-errors' = 'true'
+            'properties.group.id' = 'readings-flink', 'scan.startup.mode' = 'earliest-offset', 'format' = 'raw'
         )""")
     flink.execute_sql(f"""
         CREATE TABLE results (pump STRING, window_start BIGINT, bar DOUBLE, PRIMARY KEY (pump, window_start) NOT ENFORCED) WITH (

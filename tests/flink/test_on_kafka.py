@@ -120,7 +120,7 @@ def test_a_killed_taskmanager(new_trial: NewTrial, cluster: Cluster, rng: Random
 
 
 def test_the_example(cluster: Cluster, broker: Broker, connector: Path, tmp_path: Path) -> None:
-    """The program writes the mean, reports a reading from the future, and skips a message that is not JSON."""
+    """The program writes the mean, and reports a message that is not JSON and a reading from the future."""
     for topic in ("readings", "minutes", "minutes-asides"):
         broker.create(topic)
     values = [{"pump": "north", "at": BEGINNING + ms, "bar": bar} for ms, bar in [(0, 2.0), (240_000, 9.9), (9, 2.4)]]
@@ -134,4 +134,7 @@ def test_the_example(cluster: Cluster, broker: Broker, connector: Path, tmp_path
     with running(cluster, lambda: minutes.main(arguments)) as job:
         wait_for_commit(broker, "readings", 4, job)
     assert rows(broker, "minutes")[-1] == {"pump": "north", "window_start": BEGINNING, "bar": 2.2}
-    assert rows(broker, "minutes-asides") == [{"partition": 0, "offset": 2, "reason": "future"}]
+    assert rows(broker, "minutes-asides") == [
+        {"partition": 0, "offset": 0, "reason": "bad"},
+        {"partition": 0, "offset": 2, "reason": "future"},
+    ]

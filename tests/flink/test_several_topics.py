@@ -101,13 +101,41 @@ def test_a_savepoint_of_the_former_statements_is_restored(tables, cluster, topic
     assert tables.asides() == []
 
 
-@pytest.mark.parametrize(("options", "counted"), [({}, 3), ({"properties.isolation.level": "read_uncommitted"}, 8)])
-def test_aborted_transactions_are_skipped(tables, options, counted):
-    """As in the Kafka reader, only committed messages count, unless the table asks for all."""
+def test_aborted_transactions_are_skipped(tables):
+    """As in the Kafka reader, only committed messages count."""
     tables.broker.send(tables.web, payments("north", range(5)), "abort")
     tables.broker.send(tables.web, payments("north", range(3)), "commit")
-    run_on_flink(COUNTS, tables.declare(COLUMNS, {"topic": tables.web, **options}))
-    assert tables.counts() == {("north", BEGINNING): counted}
+    run_on_flink(COUNTS, tables.declare(COLUMNS, {"topic": tables.web}))
+    assert tables.counts() == {("north", BEGINNING): 3}
+
+
+def test_a_stream_with_arrival_skips_aborted_transactions(tables):
+    """The statements with a watermark also read only committed messages."""
+    tables.broker.send(tables.web, payments("north", range(5), received=BEGINNING + 5000), "abort")
+    tables.broker.send(tables.web, payments("north", range(3), received=BEGINNING + 5000), "commit")
+    columns = f"{COLUMNS}, received BIGINT"
+    flink = tables.declare(columns, {"topic": tables.web})
+    flink.execute_sql(
+        f"CREATE TABLE rejected ({columns}, event_time TIMESTAMP(3), reason STRING) WITH ('connector' = 'blackhole')"
+    )
+    flink.execute_sql(
+        f"""CREATE TABLE final_results (`key` STRING, window_start BIGINT, n BIGINT) WITH ('connector' = 'kafka',
+        'topic' = '{tables.prefix}-results', 'properties.bootstrap.servers' = '{tables.broker.address}', 'format' = 'json')"""
+    )
+    stream = fs.Stream(time="at", arrival="received", unit="ms", max_delay=30)
+    query = stream.window(fs.Tumbling(600), by="shop").agg(n=fs.count())
+    run_on_flink(query, flink, results="final_results", asides="rejected")
+    assert tables.counts() == {("north", BEGINNING): 3}
+
+
+def test_malformed_messages_become_asides(tables):
+    """With the manual's columns, the job continues after a malformed message, and reports its offset."""
+    malformed = [b"not JSON", b"\xff", b"[]", {"shop": "north", "at": "noon"}]
+    tables.broker.send(tables.web, [*(Event(0, each, BEGINNING) for each in malformed), *payments("north", range(3))])
+    columns = source(REFERENCE, "JSON_VALUE")
+    run_on_flink(COUNTS, tables.declare(columns, {"topic": tables.web, "value.format": "raw"}))
+    assert tables.counts() == {("north", BEGINNING): 3}
+    assert tables.asides() == [{"partition": 0, "offset": offset, "reason": "bad"} for offset in range(4)]
 
 
 def test_the_advice_for_a_filter_works(tables):

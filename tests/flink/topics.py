@@ -97,7 +97,7 @@ class Trial:
         flink.execute_sql(f"""CREATE TABLE records (pump STRING, `at` BIGINT, `value` BIGINT) WITH (
             'connector' = 'kafka', 'topic' = '{self.topic}', {kafka}, 'properties.group.id' = '{self.topic}-flink',
             'scan.startup.mode' = 'earliest-offset', 'scan.topic-partition-discovery.interval' = '2 s',
-            'format' = 'json', 'json.ignore-parse-errors' = 'true')""")
+            'format' = 'json')""")
         flink.execute_sql(f"""CREATE TABLE results (
             {key_column} window_start BIGINT, n BIGINT, total BIGINT, mean DOUBLE, least BIGINT, most BIGINT,
             PRIMARY KEY ({key} window_start) NOT ENFORCED) WITH (
