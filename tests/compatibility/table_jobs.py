@@ -31,6 +31,8 @@ VALUE = {
 WRITTEN = "on_redis", "on_kafka", "own", "batch"
 #: The tables of ``follow_both``.
 FOLLOWED = "on_redis", "on_kafka", "flocktime_progress", "flocktime_checkpoints"
+#: The JSON keys that were added since the latest recording. The previous release ignores them.
+ADDED_KEYS = "open_batch", "old_rows_from_ms", "old_rows_until_ms", "progress_oid", "latest_rows"
 
 
 def load(database, folder):
@@ -88,6 +90,10 @@ def follow_both(url, client):
     return {"redis": client.hget("flocktime:checkpoint:{events}:minutes", "followed").decode(), "kafka": broker.commit}
 
 
+def _without_added_keys(text):
+    return {key: value for key, value in json.loads(text).items() if key not in ADDED_KEYS}
+
+
 def progress_in(database):
     """The columns and rows of the tables in ``FOLLOWED``, without saved runs and the values that differ in each run."""
     found = {}
@@ -99,6 +105,8 @@ def progress_in(database):
         ]
         for row in rows:
             if details := row.get("details"):
-                row["details"] = json.loads(details) | {"table_oid": 0}
+                row["details"] = _without_added_keys(details) | {"table_oid": 0}
+            if position := row.get("position"):
+                row["position"] = _without_added_keys(position)
         found[name] = columns, rows
     return found

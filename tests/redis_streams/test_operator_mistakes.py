@@ -9,10 +9,9 @@ import pytest
 import redis.asyncio
 
 import flocktime.stream as fs
-from flocktime.stream._table import transactions
 from flocktime.stream.redis import RecordsDeleted, results, results_async
 from tests.redis_streams.collecting import CHECKPOINT, fill
-from tests.redis_streams.following import FUTURE, MINUTES, follow_fixture, only_postgresql, only_sqlite, source_fixture  # noqa: F401
+from tests.redis_streams.following import FUTURE, MINUTES, follow_fixture, only_sqlite, source_fixture  # noqa: F401
 from tests.waiting import until
 
 pytestmark = pytest.mark.processes
@@ -74,21 +73,26 @@ def test_old_rows_do_not_hide_new_results(client, database, follow, caplog, opti
     assert (demoted(database), caplog.text.count(NO_PROGRESS)) == ([], 1)
 
 
-@only_postgresql
-def test_a_demotion_that_times_out_does_not_stop_the_collector(client, database, follow, caplog, monkeypatch):
-    """On a large table, it would exceed ``statement_timeout`` at each start, even a timeout above ``OUTAGE_S``."""
-    monkeypatch.setattr(transactions, "OUTAGE_S", 0)
-    add(client, 0, 1)
-    follow()
+def test_a_merged_session_replaces_the_rows_of_its_parts(client, database, follow):
+    """The new query has a longer gap."""
+    for minute in 0, 1, 2, 9:
+        fill(client, 1, start=FUTURE + 60_000 * minute, key="a")
+    follow(query=counting(1, fs.Session(10)))
     delete_progress(database)
-    database.sql("CREATE FUNCTION fail() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN RAISE query_canceled; END $$")
-    database.sql(
-        "CREATE TRIGGER slow BEFORE UPDATE ON results FOR EACH ROW WHEN (NEW.revision < 0) EXECUTE FUNCTION fail()"
-    )
-    follow(2)
-    follow(3)
-    assert (totals(database), demoted(database)) == ([4, 4, 1], [])
-    assert caplog.text.count("keep their revisions, because statement_timeout") == 1
+    client.delete(CHECKPOINT)
+    follow(query=counting(10, fs.Session(100)))
+    assert totals(database) == [30, 1]
+
+
+@only_sqlite
+def test_an_open_window_gets_the_revision_of_its_new_pane(client, database, follow):
+    """So a collector that compares only revisions, as 0.14.0 does, can continue the table."""
+    add(client, 0)
+    follow(query=counting(1))
+    delete_progress(database)
+    client.delete(CHECKPOINT)
+    follow(query=fs.Stream().window(fs.Tumbling(60), by="key", early=fs.Count(4)).agg(n=fs.sum(lambda _: 1)))
+    assert database.sql("SELECT revision FROM results") == [(0,)]
 
 
 @only_sqlite

@@ -23,14 +23,20 @@ class Redis:
         self.random, self.before_call, self.hash, self.entries, self.now = history.random, before_call, {}, [], 0
         self.future = [(ms, record) for ms, records in history.log for record in records]
         self.records, self.end, self.idle, self.stop = [], history.log[-1][0] + 10**6, 0, threading.Event()
+        self.has_backlog = False
 
     def add(self, ms, record):
         self.now = max(self.now, ms)
         self.entries.append([f"{self.now}-{len(self.records)}", ["n", str(len(self.records))]])
         self.records.append(record)
 
+    def restart(self):
+        """Let ``follow`` run again after the last entry. Faults continue until the collector has read all entries."""
+        self.stop.clear()
+        self.has_backlog = True
+
     def execute_command(self, _eval, script, _two, _stream, _key, me, _serial, _group, _lease, *arguments, **_):
-        if self.future:
+        if self.future or self.has_backlog:
             self.before_call(self)
         if script == _scripts.CLAIM:
             self.hash["owner"] = me
@@ -53,6 +59,7 @@ class Redis:
         self.now = max(self.now, self.future[0][0] - self.random.choice([0, 300]) if self.future else self.end)
         unread = [entry for entry in self.entries if tuple(map(int, entry[0].split("-"))) > cursor]
         batch = unread[: self.random.randint(1, 6)]
+        self.has_backlog = self.has_backlog and bool(unread)
         self.idle = 0 if unread or self.future else self.idle + 1
         if self.idle > 12:
             self.stop.set()

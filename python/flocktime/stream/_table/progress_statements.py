@@ -30,7 +30,8 @@ UNDO_CLAIM: Final = """UPDATE flocktime_progress SET token = :previous
 _IN_RANGE: Final = "table_name = :name AND partition BETWEEN :first AND :last"
 LOAD: Final = f"""SELECT partition, details, position, state FROM flocktime_progress LEFT JOIN flocktime_checkpoints
     USING (table_name, partition) WHERE {_IN_RANGE}"""
-SELECT_TOKENS: Final = f"SELECT partition, token FROM flocktime_progress WHERE {_IN_RANGE}"
+#: The placeholder is for ``Database.TABLE_ID``, which needs no request of its own here.
+SELECT_TOKENS: Final = f"SELECT partition, token, {{}} FROM flocktime_progress WHERE {_IN_RANGE}"
 UPDATE: Final = """UPDATE flocktime_progress SET complete_until = :complete_until, idle_until = :idle_until,
     updated_at = CURRENT_TIMESTAMP, records = :records, late = :late, bad = :bad, details = :details, token = :token
     WHERE table_name = :name AND partition = :partition"""
