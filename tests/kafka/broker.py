@@ -14,7 +14,7 @@ from pathlib import Path
 from typing import Any, NamedTuple
 from uuid import uuid4
 
-from confluent_kafka import Consumer, KafkaException, Producer, TopicPartition
+from confluent_kafka import Consumer, ConsumerGroupTopicPartitions, KafkaException, Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, NewTopic
 
 from tests import waiting
@@ -164,6 +164,16 @@ class Broker:
         assert producer.flush(60) == 0, f"messages were not delivered:\n{self.log()}"
         if transaction:
             getattr(producer, f"{transaction}_transaction")(60)
+
+    def move_offset(self, topic: str, group: str, offset: int, partition: int = 0) -> None:
+        """Do what ``kafka-consumer-groups.sh --reset-offsets`` does, as soon as the group has no member."""
+        request = ConsumerGroupTopicPartitions(group, [TopicPartition(topic, partition, offset)])
+
+        def move() -> bool:
+            self.admin.alter_consumer_group_offsets([request])[group].result()
+            return self.positions(topic, group)[partition] == offset
+
+        until(move)
 
     def positions(self, topic: str, group: str) -> list[int]:
         """What a group has committed for each partition; a negative number for nothing."""

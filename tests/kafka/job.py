@@ -65,7 +65,11 @@ def main(settings: Settings) -> None:
 
     with psycopg.connect(settings.database, autocommit=True) as database:
         upsert = UPSERT.format(settings.table)
-        for partition, panes in results(settings.query(), settings.config, settings.topic, decode=decode, aside=aside):
+        # The logs of the tests spread their keys over all partitions, and the table has a row for each partition.
+        source = results(
+            settings.query(), settings.config, settings.topic, decode=decode, aside=aside, per_partition=True
+        )
+        for partition, panes in source:
             if random.random() < settings.fails:
                 raise ConnectionError("the database is away")
             stored = [pane for pane in panes if not settings.gap or pane.kind != "early"]

@@ -89,7 +89,8 @@ class Member:
 def running(
     settings: Settings, query: Any = None, sink: Callable[[list[Any]], object] = len, **options: Any
 ) -> Iterator[Member]:
-    """A loop in a thread, which is stopped at the end."""
+    """A loop in a thread, which is stopped at the end. By default, it wants a result for each partition, like ``truth``."""
+    options.setdefault("per_partition", True)
     member, stop = Member(), threading.Event()
     config = {name: value for name, value in settings.config.items() if name != "group.instance.id"}
 

@@ -109,11 +109,12 @@ class TestInPlace:
         decode = recipe(PAGE, "def decode", *on_kafka)["decode"]
         assert change(counts(), counts(), {"account": "acme"}, decode=decode) == [("acme", {"n": 2})]
 
-    def test_another_key_is_not_detected(self, change):
-        """The guide warns that this change needs a new table."""
-        assert change(counts(), counts(by="route")) == [("/pay", {"n": 2}), ("acme", {"n": 1})]
+    def test_another_key_is_refused(self, change):
+        """The guide says that this change needs a new table."""
+        with pytest.raises(fs.InvalidState, match="by was 'customer', but is now 'route'"):
+            change(counts(), counts(by="route"))
 
-    def test_another_window_overlaps_the_old_rows(self, change):
-        """The guide warns that this change needs a new table."""
-        rows = change(counts(), counts(window=fs.Tumbling(30)))
-        assert sorted(value["n"] for _, value in rows) == [1, 2]
+    def test_another_window_is_refused(self, change):
+        """The guide says that this change needs a new table."""
+        with pytest.raises(fs.InvalidState, match="window was"):
+            change(counts(), counts(window=fs.Tumbling(30)))

@@ -134,6 +134,33 @@ def test_a_deleted_group_resumes_from_the_table(broker: Broker, topic: Followed)
     assert topic.progress("records") == 200
 
 
+def test_a_rewind_loses_no_window(broker: Broker, topic: Followed) -> None:
+    """The operator's offset lies within the open windows, and the producers' clocks differ."""
+    events = skewed_log(200)
+    broker.send(topic.name, events[:110])
+    with topic.running() as wait:
+        wait(lambda: topic.committed() == 110)
+    broker.move_offset(topic.name, topic.name, 105)
+    broker.send(topic.name, events[110:])
+    with topic.running() as wait:
+        wait(lambda: topic.counts() == truth(events))
+
+
+def test_a_refused_query_does_not_disturb_the_running_collector(broker: Broker, topic: Followed, caplog: Any) -> None:
+    """The running collector keeps its claim and its partitions."""
+    events = skewed_log(200)
+    broker.send(topic.name, events[:110])
+    hours = STREAM.window(fs.Tumbling(3600), by="key").agg(n=fs.count())
+    config = {"bootstrap.servers": broker.address, "group.id": topic.name}
+    with topic.running() as wait:
+        wait(lambda: topic.committed() == 110)
+        with fs.Table(topic.file, "counts") as table, pytest.raises(fs.InvalidState, match="window was"):
+            table.follow(results(hours, config, topic.name))
+        broker.send(topic.name, events[110:])
+        wait(lambda: topic.counts() == truth(events))
+    assert "another collector has taken over" not in caplog.text
+
+
 def test_a_copy_with_lower_offsets(broker: Broker, topic: Followed) -> None:
     """The table is refused if the copy lacks messages of an open row, and otherwise continues with exact rows."""
     events = skewed_log(200)

@@ -31,7 +31,7 @@ def test_split_keys_and_ignored_timestamps_are_reported_once(broker, settings, c
     ms = now() - HOUR
     broker.create(settings.topic, 2)
     send(ms, [{"order": order, "step": 0} for order in "ab"])
-    with running(settings, PATHS):
+    with running(settings, PATHS, per_partition=False):
         until(lambda: positions(broker, settings) == [2, 2])
         assert warnings() == [0, 0, 0]
         send(ms + 20_000, [{"order": "c", "step": step, "flocktime": str(Timestamp(step))} for step in range(2)])

@@ -4,14 +4,16 @@ import json
 import sys
 from collections import deque
 from concurrent.futures import Future
+from functools import partial
 from types import SimpleNamespace
 
 from confluent_kafka import OFFSET_INVALID, KafkaError, KafkaException
 
-from flocktime.stream.kafka import results
+from flocktime.stream.kafka import _sample, results
 
 START_MS = 1_772_366_400_000
 EARLIEST, LATEST = -2, -1
+TAIL = -2000
 
 
 def answered(value):
@@ -27,20 +29,57 @@ def failed(code):
     return future
 
 
-def item(partition, offset=OFFSET_INVALID, ms=0, value=None, code=None, epoch=0):
+def item(partition, offset=OFFSET_INVALID, ms=0, value=None, code=None, epoch=0, key=None):
     """A message, or an error among the messages."""
     return SimpleNamespace(
         partition=lambda: partition,
         offset=lambda: offset,
         timestamp=lambda: (2, ms),
+        key=lambda: key,
         value=lambda: value,
         leader_epoch=lambda: epoch,
         error=lambda: None if code is None else KafkaError(code),
     )
 
 
+class Bystander:
+    """A ``Consumer`` outside the group, which begins at an offset relative to the end of each partition."""
+
+    def __init__(self, cluster, settings):
+        self.settings = settings
+        self.is_closed = False
+        self._cluster = cluster
+        self._positions = {}
+        self._answers_at = cluster.now + cluster.connect_s
+        cluster.bystanders.append(self)
+
+    def assign(self, partitions):
+        for each in partitions:
+            wanted = len(self._cluster.logs[each.partition]) - (TAIL - each.offset)
+            self._positions[each.partition] = max(wanted, self._cluster.oldest[each.partition])
+
+    def pause(self, partitions):
+        for each in partitions:
+            del self._positions[each.partition]
+
+    def consume(self, count, timeout):
+        cluster = self._cluster
+        answering = self._positions.keys() - cluster.silent
+        if not answering or cluster.now < self._answers_at:
+            cluster.now += timeout
+            return []
+        number = min(answering)
+        log = cluster.logs[number]
+        found = log[self._positions[number] :][:count]
+        self._positions[number] += len(found)
+        return found or [item(number, len(log), code=KafkaError._PARTITION_EOF)]
+
+    def close(self):
+        self.is_closed = True
+
+
 class Cluster:
-    """One topic and one consumer group. The object is both the ``Consumer`` and the ``AdminClient``.
+    """One topic and one consumer group. The object is both the member's ``Consumer`` and the ``AdminClient``.
 
     Attributes:
         now: The simulated monotonic time, in seconds.
@@ -57,6 +96,9 @@ class Cluster:
         waited: The seconds that requests have waited for hung leaders.
         assignable: The partitions that the next rebalance assigns, or ``None`` for all.
         of_others: The partitions of other members.
+        bystanders: The consumers that have read a sample.
+        connect_s: How long such a consumer waits for its first message.
+        silent: The partitions that send nothing to such a consumer.
     """
 
     def __init__(self, monkeypatch, partitions=1):
@@ -78,7 +120,11 @@ class Cluster:
         self.waited = 0.0
         self.assignable = None
         self.of_others = []
+        self.bystanders = []
+        self.connect_s = 0
+        self.silent = set()
         self.rebalances = 0
+        self._on_revoke = lambda *_: None
         self._positions = {}
         self._reported_ends = {}
         self._is_joining = False
@@ -88,11 +134,13 @@ class Cluster:
                     monkeypatch.setattr(module, client, lambda _: self)
                 if "monotonic" in vars(module):
                     monkeypatch.setattr(module, "monotonic", lambda: self.now)
+        monkeypatch.setattr(_sample, "Consumer", partial(Bystander, self))
 
-    def send(self, second, partition=0, **fields):
+    def send(self, second, partition=0, message_key=None, **fields):
         ms = START_MS + round(1000 * second)
         log = self.logs[partition]
-        log.append(item(partition, len(log), ms, json.dumps({"at": ms, **fields}).encode(), epoch=self.epoch))
+        value = json.dumps({"at": ms, **fields}).encode()
+        log.append(item(partition, len(log), ms, value, epoch=self.epoch, key=message_key))
 
     def results(self, query, seconds=10, **options):
         """The results of a collector that stops after this many simulated seconds."""

@@ -115,7 +115,7 @@ def test_a_callback_that_cannot_be_called_is_refused(callback):
 
 
 def test_nested_settings_apply_unless_results_needs_its_own():
-    """With a nested ``auto.offset.reset``, the client would skip deleted messages silently. The caller's dictionary is unchanged."""
+    """With a nested ``auto.offset.reset``, the client would skip deleted messages silently."""
     nested = {"auto.offset.reset": "earliest", "enable.auto.commit": False, "consume.callback.max.messages": 7}
     config = {"default.topic.config": nested}
     settings = _member.consumer_settings(config)

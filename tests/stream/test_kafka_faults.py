@@ -128,8 +128,10 @@ def test_partitions_of_other_members_cause_no_rebalance(cluster, collector, own,
     assert cluster.rebalances == 1
 
 
-def orders(by="order"):
-    return STREAM.filter(lambda event: event["kind"] == "order").window(fs.Tumbling(60), by=by).agg(n=fs.count())
+def orders(by="order", lateness=0):
+    """The key is a function, because ``follow`` would refuse another name before the commit guard could act."""
+    matches = STREAM.filter(lambda event: event["kind"] == "order")
+    return matches.window(fs.Tumbling(60), by=lambda event: event[by], lateness=lateness).agg(n=fs.count())
 
 
 @both_sinks
@@ -266,8 +268,7 @@ def test_a_rollback_emits_a_correction_with_the_committed_timestamp(cluster, col
     """The wrong query's only match has not advanced the log clock."""
 
     def run(by):
-        matches = STREAM.filter(lambda event: event["kind"] == "order")
-        collector.run(matches.window(fs.Tumbling(60), by=by, lateness=120).agg(n=fs.count()), sink, aside=id)
+        collector.run(orders(by, lateness=120), sink, aside=id)
 
     send_minutes(cluster, range(10), {"order": 1})
     run("order")
@@ -293,10 +294,10 @@ def test_a_rollback_does_not_repeat_a_fragment_of_a_session(cluster, collector, 
     for second, key in (41, "a"), (45, "b"), (50, "b"):
         cluster.send(second, key=key)
     send(cluster, [60])
-    run("at")
+    run(lambda event: event["at"])
     send(cluster, [70, 80])
     run(lambda event: event["at"] - 3_600_000)
-    run("at")
+    run(lambda event: event["at"])
     assert collector.counts() == [3, 2]
 
 

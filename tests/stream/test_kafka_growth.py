@@ -29,7 +29,7 @@ def calls_with(partitions, monkeypatch, record):
     query = STREAM.window(fs.Tumbling(10), by="key").agg(n=fs.count())
     sys.setprofile(count)
     try:
-        list(cluster.results(query, seconds=2, aside=id))
+        list(cluster.results(query, seconds=2, aside=id, per_partition=True))
     finally:
         sys.setprofile(None)
     return calls

@@ -149,7 +149,7 @@ def test_a_whole_partition_does_not_demote_the_rows_of_another(cluster, collecto
     for second in range(240):
         cluster.send(second, 0)
         cluster.send(second, 1)
-    collector.run(query)
+    collector.run(query, per_partition=True)
     cluster.topic_id = "second"
     cluster.logs = [[], []]
     cluster.commits = {0: (0, ""), 1: (0, "")}
@@ -221,7 +221,7 @@ def test_an_emptied_table_accepts_its_second_partition_later(cluster, collector)
     for second in range(150):
         cluster.send(second, 0)
         cluster.send(second, 1)
-    collector.run()
+    collector.run(per_partition=True)
     collector.sql("DELETE FROM results")
     cluster.topic_id = "second"
     cluster.logs = [[], []]

@@ -103,7 +103,7 @@ def test_old_messages_are_not_needed() -> None:
     """The commit names the first message that the open window may need, and a time that no earlier message exceeds."""
     one = Partition(COUNTS, lambda value: value)
     *_, point = one._feed([reading(offset, second) for offset, second in enumerate([1, 5, 18, 19, 22, 25])])
-    assert one._windows.metadata(point, "id")[:6] == ("id", 25_000, 25_000, 3, 18_000, 0)
+    assert one._windows.metadata(point, "id")[:5] == ("id", 25_000, 3, 18_000, 0)
 
 
 @pytest.mark.parametrize("value", [None, {"no": "time"}])

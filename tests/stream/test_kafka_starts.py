@@ -41,5 +41,5 @@ def test_an_omitted_window_gets_one_aside_while_its_partition_is_idle(query):
 def test_a_moved_offset_is_not_blamed_on_kafka(query, caplog):
     """The warning at the start says how far to go back."""
     partition = resumed(query, LOG, (2, ""))
-    assert "offset was moved to 2" in caplog.text
+    assert "offset was moved, so reading begins at 2" in caplog.text
     assert ["offset was moved" in str(aside.error) for aside in partition.feed(messages(LOG)[2:])] == [True, True]

@@ -1,5 +1,7 @@
 """``Outline``: the settings of a query that ``follow`` stores with its progress, so that ``flocktime compare`` need not guess.
 
+On Kafka, ``follow`` also uses them to refuse another query.
+
 Every later version must be able to read the stored values: see ``docs/development/progress-format.md``.
 """
 

@@ -32,6 +32,10 @@ class Group:
                 found[each.partition] = CommittedOffset(each.offset, each.leader_epoch, metadata)
         return found
 
+    def is_new(self) -> bool:
+        """Whether the group has no offset for any partition of the topic."""
+        return all(each.offset < 0 for each in self._member.committed(self.topic.numbers))
+
     def check_times(self, offsets: dict[int, CommittedOffset], can_convert: Callable[[int], bool]) -> None:
         """Raise ``DamagedState`` if one of the group's offsets has a time that the query cannot represent."""
         for number, committed in offsets.items():

@@ -5,7 +5,7 @@ It also selects the implementation: sessions need other classes than tumbling an
 
 from __future__ import annotations
 
-from flocktime.stream.kafka._feed import Decode, Records
+from flocktime.stream.kafka._feed import Decode, MessageFeed, Records
 from flocktime.stream.kafka._group import Group
 from flocktime.stream.kafka._limits import Limits
 from flocktime.stream.kafka._resuming import AlignedResumer, Resumer, SessionResumer
@@ -35,6 +35,10 @@ class Plan:
         """Create the ``PartitionRun`` for the partition with this number."""
         limits = self.limits.of(number)
         return self._run_class(self.query, self._decode, self._records, start, number=number, limits=limits)
+
+    def feed(self, number: int, query: Query) -> MessageFeed:
+        """Create a ``MessageFeed`` that decodes this partition's messages in the same way, but for another query."""
+        return MessageFeed(query, self._decode, self._records, self.limits.of(number))
 
     def resumer(self, group: Group) -> Resumer:
         return self._resumer_class(group, self.timing, self.limits)

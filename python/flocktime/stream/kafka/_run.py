@@ -284,7 +284,9 @@ class PartitionRun:
         can have a greater timestamp. The estimate assumes that the difference is less than ``wait_ms``. With a greater
         difference, the first message would be so far behind the log clock that its record could be late.
         """
-        return first_ms + self.feed.timing.wait_ms - 1
+        estimate_ms = first_ms + self.feed.timing.wait_ms - 1
+        most_ms = self._start.most_before_ms
+        return estimate_ms if most_ms is None else min(estimate_ms, most_ms)
 
     def _begin_after(self, before_ms: int) -> None:
         """Omit each window that could contain a record of a missing message.

@@ -38,6 +38,8 @@ class Start:
     is_skipping: bool = False
     #: The partition's end offset, if it is known.
     end: int | None = None
+    #: The greatest value for the estimate of ``before_ms``. Only a ``Rewind`` knows such a limit.
+    most_before_ms: int | None = None
 
     @property
     def ready(self) -> int:

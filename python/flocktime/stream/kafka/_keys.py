@@ -1,0 +1,146 @@
+"""Refuses a query whose results would be partial, because the records of its keys are spread over the topic's partitions.
+
+The check reads a sample of the latest messages. It applies only before the consumer group's first commit. A check of a running
+deployment could stop a correct query weeks later, for example when a device moves to another gateway.
+"""
+
+from __future__ import annotations
+
+from collections import defaultdict
+from collections.abc import Iterator
+from contextlib import closing
+from dataclasses import replace
+from operator import attrgetter
+from typing import Any, Final, NamedTuple, cast
+
+from flocktime._common.errors import short_repr
+from flocktime._common.interrupts import raise_interrupt
+from flocktime.stream._stopping import Flag, Stopped
+from flocktime.stream.folds import collect
+from flocktime.stream.kafka._marks import Marks
+from flocktime.stream.kafka._plan import Plan
+from flocktime.stream.kafka._sample import Sample
+from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.outcomes import Pane
+from flocktime.stream.query import Query
+from flocktime.stream.triggers import Count
+from flocktime.stream.windows import Sliding, Tumbling
+
+_NO_KEY: Final = b""
+
+
+class _Part(NamedTuple):
+    """The records that one partition has for one key and window. ``message_keys`` has an entry for each record."""
+
+    partition: int
+    start: Any
+    end: Any
+    message_keys: list[bytes]
+
+
+def check_keys(plan: Plan, topic: Topic, config: dict[str, Any], stop: Flag) -> bool:
+    """Raise ``ValueError`` if most of the latest records are in split windows. Return whether the topic had any message."""
+    sizes = {number: high - low for number, (low, high) in topic.ranges(topic.numbers).items() if low < high}
+    if len(sizes) < 2:
+        return bool(sizes)
+    partitions = {number: _SampledPartition(plan, number) for number in sizes}
+    with closing(Sample(topic, config, sizes)) as sample:
+        for message in sample.messages():
+            if stop.is_set():  # The caller's functions may be slow.
+                raise Stopped
+            partitions[message.partition()].add(message)
+    by_key = defaultdict[object, list[_Part]](list)
+    for number, partition in partitions.items():
+        for pane in partition.finish():
+            by_key[pane.key].append(_Part(number, pane.start, pane.end, pane.value["message_keys"]))
+    _refuse_if_split(topic.name, plan.query, by_key)
+    return True
+
+
+class _SampledPartition:
+    """Puts the records of one partition into the query's windows, but collects their message keys instead of the aggregates."""
+
+    def __init__(self, plan: Plan, number: int) -> None:
+        self._feed = plan.feed(number, self._simplified(plan.query))
+        self._marks = Marks(self._feed.timing, 0)
+        self._panes: list[Pane] = []
+
+    def add(self, message: Any) -> None:
+        for _ in self._feed.steps([message], self._marks):
+            self._take_panes()
+
+    def finish(self) -> list[Pane]:
+        for _ in self._feed.engine.finish():
+            self._take_panes()
+        return self._panes
+
+    def _take_panes(self) -> None:
+        """Keep the panes, and drop the asides. The real run reads the same messages, and reports their asides and errors."""
+        for outcome in self._feed.engine.take():
+            if isinstance(outcome, Pane):
+                self._panes.append(outcome)
+            elif outcome.error is not None:
+                raise_interrupt(outcome.error)
+
+    def _simplified(self, query: Query) -> Query:
+        """Return a query that accepts the same records, but emits each record in exactly one pane."""
+        windowed = query.windowed
+        window = Tumbling(windowed.window.size) if isinstance(windowed.window, Sliding) else windowed.window
+        wait_s = cast("float", windowed.stream.max_delay or 0) + cast("float", windowed.lateness)
+        stream = replace(windowed.stream, max_delay=wait_s)
+        windowed = replace(windowed, stream=stream, window=window, lateness=0, early=None, late=Count(1))
+        return replace(query, windowed=windowed, folds=(("message_keys", collect(self._message_key)),))
+
+    def _message_key(self, _record: Any) -> bytes:
+        return self._feed.message.key() or _NO_KEY
+
+
+def _refuse_if_split(topic: str, query: Query, by_key: dict[object, list[_Part]]) -> None:
+    records = 0
+    split_records = 0
+    example = None
+    for key, parts in by_key.items():
+        for window in _overlapping(parts):
+            count = sum(len(part.message_keys) for part in window)
+            records += count
+            if _is_split(window):
+                split_records += count
+                example = key
+    if 2 * split_records <= records:
+        return
+    if query.windowed.by is None:
+        cause = "The query has no by, so each partition would emit its own result for each window"
+        remedy = "use a topic with one partition"
+    else:
+        cause = f"Each partition would emit its own result for a key such as {short_repr(example)}"
+        remedy = "send the events to a topic whose message key is the column in by"
+    raise ValueError(
+        f"{topic}: the results would be partial, because {split_records} of the latest {records} records are in windows that "
+        f"are split between partitions. {cause}. For whole results, {remedy}. "
+        "If you combine the partitions' results yourself, pass per_partition=True to results"
+    )
+
+
+def _overlapping(parts: list[_Part]) -> Iterator[list[_Part]]:
+    """Yield the parts of each window. Sessions of different partitions belong together if they overlap."""
+    first, *others = sorted(parts, key=attrgetter("start"))
+    window = [first]
+    end = first.end
+    for part in others:
+        if part.start >= end:
+            yield window
+            window = []
+        window.append(part)
+        end = max(end, part.end)
+    yield window
+
+
+def _is_split(window: list[_Part]) -> bool:
+    """Whether a window has records in several partitions, under different or missing message keys.
+
+    A single message key in several partitions is no evidence, because adding partitions moves keys once.
+    """
+    if len({part.partition for part in window}) == 1:
+        return False
+    message_keys = {key for part in window for key in part.message_keys}
+    return len(message_keys) > 1 or _NO_KEY in message_keys
