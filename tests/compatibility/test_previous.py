@@ -22,6 +22,7 @@ from flocktime import Clock, Flock, Timestamp
 from flocktime.cli.main import main
 from flocktime.integrations.headers import extract
 from flocktime.order import VersionVector
+from flocktime.stream.redis._scripts import RESENT
 from flocktime.testing import ManualSource
 from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page import records
@@ -186,6 +187,21 @@ def test_redis_query(first: Version, second: Version, has_table: bool, start: St
             values = [value for _, value in database.rows()]
             assert database.counts() == [(10, 0, 3)]
     assert values == [{"steps": [10, 11, 20, 21, 30, 31], "versions": 2, "median": 20.5}]
+
+
+@pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")
+def test_the_previous_collector_reads_resent_entries(start: Start) -> None:
+    """Neither the mark of an entry nor a stored retention disturbs it."""
+    with Server() as redis:
+        redis.client.xgroup_create("events", "flocktime:steps", "0", mkstream=True)
+        redis.client.xgroup_createconsumer("events", "flocktime:steps", "retention-ms:60000")
+        for step, mark in (10, {}), (11, {RESENT: "1"}), (100, {}):
+            time_ms = START_MS + 1000 * step
+            fields = {"flocktime": str(Timestamp(1000 * time_ms)), "json": json.dumps({"step": step, "version": 1})}
+            redis.client.xadd("events", fields | mark, id=f"{time_ms}-0")
+        redis.client.xadd("events", {"json": "bad"})
+        [value] = start("previous").call("collect", redis.url)
+    assert value["steps"] == [10, 11]
 
 
 def test_recorded_status(capsys: pytest.CaptureFixture[str]) -> None:

@@ -51,6 +51,18 @@ def stored_events(client):
     return [json.loads(fields[b"json"]) for _, fields in client.xrange("events")]
 
 
+def backup(client):
+    return {key: client.dump(key) for key in client.keys()}  # noqa: SIM118  # a command of Redis
+
+
+def restore(client, contents):
+    with client.pipeline() as transaction:
+        transaction.flushdb()
+        for key, value in contents.items():
+            transaction.restore(key, 0, value)
+        transaction.execute()
+
+
 def wait_for_checkpoint(client, entry_id):
     until(lambda: client.hget(CHECKPOINT, "cursor") == entry_id)
 

@@ -161,11 +161,22 @@ def test_the_first_programs_store_a_path(python, server):
     assert rows() == [("7", {"steps": ["placed", "paid"]})]
     with closing(sqlite3.connect("results.db", timeout=60)) as db:
         [row] = db.execute("SELECT key, value FROM paths")
-        [(steps,)] = db.execute(shlex.split(source(GUIDE, "json_extract"))[-1])
+        [(steps,)] = db.execute(shlex.split(source(GUIDE, "json_extract(value"))[-1])
     assert source(GUIDE, steps) == steps + "\n"
     assert source(GUIDE, "7|") == "|".join(row) + "\n"
     wait_until(lambda: server.client.xinfo_groups("events")[0]["lag"] == 0, collector)
     assert server.client.xinfo_groups("events")[0]["name"] == b"flocktime:paths"
+
+
+def test_the_collector_keeps_an_event_with_a_renamed_field(python, server):
+    """The guide's statement prints the guide's output."""
+    ms = 1000 * (server.client.time()[0] - 120)
+    add(server, ms, {"order": 7, "step": "paid"})
+    add(server, ms, {"order": 8, "status": "paid"})
+    wait_until(rows, python("collector", "collector.py"))
+    with closing(sqlite3.connect("results.db", timeout=60)) as db:
+        [row] = db.execute(shlex.split(source(GUIDE, "FROM flocktime_asides"))[-1])
+    assert source(GUIDE, "bad|") == "|".join(map(str, row)) + "\n"
 
 
 def test_the_unit_tests_need_no_server(python, server, tmp_path, monkeypatch):

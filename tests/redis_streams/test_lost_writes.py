@@ -13,21 +13,9 @@ import redis
 from flocktime import Clock
 from flocktime.stream.redis import Writer, _chain, _sender
 from flocktime.stream.redis._chain import Chain
-from tests.redis_streams.collecting import PATIENCE_S, stored_events
+from tests.redis_streams.collecting import PATIENCE_S, backup, restore, stored_events
 from tests.redis_streams.server import connect
 from tests.waiting import until
-
-
-def backup(client):
-    return {key: client.dump(key) for key in client.keys()}  # noqa: SIM118  # a command of Redis
-
-
-def restore(client, contents):
-    with client.pipeline() as transaction:
-        transaction.flushdb()
-        for key, value in contents.items():
-            transaction.restore(key, 0, value)
-        transaction.execute()
 
 
 def reported_losses(caplog):

@@ -14,6 +14,7 @@ from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
 from flocktime.stream.redis._entries import Batch, Entry, with_id
 from flocktime.stream.redis._replay import Replay
+from flocktime.stream.redis._resent import refuse_if_withheld
 from flocktime.stream.redis._steps import Steps
 
 #: Returns the entry that an aside's record came from, or ``None`` if the aside has no record, or is from a checkpoint.
@@ -37,6 +38,9 @@ class Sink(Protocol):
 
     def note_omitted(self, pane: Pane, /) -> None:
         """Tell the sink that it will not receive this pane, because the window may lack trimmed entries."""
+
+    def may_include_lost_events(self) -> bool:
+        """Whether the delivered results may include events that Redis has lost since, and that a writer can send again."""
 
     def claim_asides(self, engine: Engine, entry_of: EntryOf, /) -> None:
         """Handle the waiting asides, for which there is no ``aside`` function, before a checkpoint passes their entries."""
@@ -75,11 +79,16 @@ class CallerSink:
     def note_omitted(self, _pane: Pane) -> None:
         pass
 
+    def may_include_lost_events(self) -> bool:
+        """Return true, because a failover also loses the only record of what the caller's loop has received."""
+        return True
+
     def claim_asides(self, engine: Engine, entry_of: EntryOf) -> None:
-        """Raise for a bad record now. At its delivery, a checkpoint could already have passed its entry."""
+        """Raise for a bad or withheld record now. At its delivery, a checkpoint could already have passed its entry."""
         for outcome in engine.windows.outcomes:
             if isinstance(outcome, Aside) and (entry := entry_of(outcome)):
                 refuse_if_bad(with_id(outcome, entry))
+                refuse_if_withheld(outcome, entry)
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         return self._replay.link(outcome) if isinstance(outcome, Pane) else None
