@@ -58,6 +58,9 @@ class Bystander:
             wanted = len(self._cluster.logs[each.partition]) - (TAIL - each.offset)
             self._positions[each.partition] = max(wanted, self._cluster.oldest[each.partition])
 
+    def list_topics(self, _topic, _timeout):
+        pass
+
     def pause(self, partitions):
         for each in partitions:
             del self._positions[each.partition]

@@ -232,6 +232,18 @@ def test_the_sample_leaves_the_group_alone(cluster, collector):
     assert not client.settings.keys() & {"group.instance.id", "on_commit"}
 
 
+def test_stop_interrupts_a_slow_decoder(cluster, collector):
+    """Each message takes a second."""
+
+    def decode(value):
+        cluster.now += 1
+        return json.loads(value)
+
+    spread(cluster)
+    collector.run(by_pump(), seconds=3, decode=decode)
+    assert (cluster.now, cluster.commits) == (3, {})
+
+
 class TestSlowBrokers:
     @pytest.fixture(autouse=True)
     def _without_pauses(self, monkeypatch):

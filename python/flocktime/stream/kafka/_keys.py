@@ -45,16 +45,22 @@ def check_keys(plan: Plan, topic: Topic, config: dict[str, Any], stop: Flag) -> 
         return bool(sizes)
     partitions = {number: _SampledPartition(plan, number) for number in sizes}
     with closing(Sample(topic, config, sizes)) as sample:
-        for message in sample.messages():
-            if stop.is_set():  # The caller's functions may be slow.
-                raise Stopped
-            partitions[message.partition()].add(message)
+        for number, messages in sample.batches():
+            partitions[number].add(_until_stopped(messages, stop))
     by_key = defaultdict[object, list[_Part]](list)
     for number, partition in partitions.items():
         for pane in partition.finish():
             by_key[pane.key].append(_Part(number, pane.start, pane.end, pane.value["message_keys"]))
     _refuse_if_split(topic.name, plan.query, by_key)
     return True
+
+
+def _until_stopped(messages: list[Any], stop: Flag) -> Iterator[Any]:
+    """Check the flag before each message, because the caller's functions may be slow."""
+    for message in messages:
+        if stop.is_set():
+            raise Stopped
+        yield message
 
 
 class _SampledPartition:
@@ -65,8 +71,8 @@ class _SampledPartition:
         self._marks = Marks(self._feed.timing, 0)
         self._panes: list[Pane] = []
 
-    def add(self, message: Any) -> None:
-        for _ in self._feed.steps([message], self._marks):
+    def add(self, messages: Iterator[Any]) -> None:
+        for _ in self._feed.steps(messages, self._marks):
             self._take_panes()
 
     def finish(self) -> list[Pane]:

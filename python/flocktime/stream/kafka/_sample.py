@@ -2,13 +2,14 @@
 
 from __future__ import annotations
 
+from collections import defaultdict
 from collections.abc import Iterator
 from typing import Any, Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
 from flocktime.stream.kafka._member import consumer_settings
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
 
 #: The sample has this many messages in total, unless that breaks one of the limits for a partition.
 _TOTAL: Final = 4_000
@@ -46,8 +47,8 @@ class Sample:
     def close(self) -> None:
         self._consumer.close()
 
-    def messages(self) -> Iterator[Any]:
-        """Yield the messages. Those of one partition are in order.
+    def batches(self) -> Iterator[tuple[int, list[Any]]]:
+        """Yield the number of a partition, and its next messages.
 
         The sample has no time limit of its own, because a distant broker would then make it too small to show anything.
 
@@ -56,15 +57,17 @@ class Sample:
             Stopped: The stop flag was set.
         """
         name = self._topic.name
+        # Without the leaders, the client would wait for half a second before it looks up the offsets.
+        self._topic.patiently(lambda: self._consumer.list_topics(name, ATTEMPT_S))
         self._consumer.assign([TopicPartition(name, number, _TAIL - count) for number, count in self._missing.items()])
         while self._missing:
-            yield from self._topic.patiently(self._poll)
+            yield from self._topic.patiently(self._poll).items()
 
-    def _poll(self) -> list[Any]:
-        """Return the next messages. Raise ``KafkaException`` if no partition has made progress."""
+    def _poll(self) -> dict[int, list[Any]]:
+        """Return the next messages by partition. Raise ``KafkaException`` if no partition has made progress."""
         unfinished = len(self._missing)
-        messages = []
-        failure = KafkaError(KafkaError._TIMED_OUT, f"partition {min(self._missing)} has not sent its latest messages")
+        messages = defaultdict[int, list[Any]](list)
+        failure = None
         for item in self._consumer.consume(_BATCH, _POLL_S):
             error = item.error()
             number = item.partition()
@@ -72,12 +75,13 @@ class Sample:
                 failure = error
             elif number in self._missing:
                 if not error:
-                    messages.append(item)
+                    messages[number].append(item)
                     self._missing[number] -= 1
                 if error or not self._missing[number]:
                     self._finish(number)
         if not messages and len(self._missing) == unfinished:
-            raise KafkaException(failure)
+            silence = f"partition {min(self._missing)} has not sent its latest messages"
+            raise KafkaException(failure or KafkaError(KafkaError._TIMED_OUT, silence))
         return messages
 
     def _finish(self, number: int) -> None:
