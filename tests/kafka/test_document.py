@@ -41,7 +41,9 @@ def database(postgres):
     url = f"postgresql://postgres@/postgres?host={postgres}"
     yield url
     with psycopg.connect(url) as db:
-        db.execute("DROP TABLE IF EXISTS minutes, kafka_paths, flocktime_progress, flocktime_checkpoints")
+        db.execute(
+            "DROP TABLE IF EXISTS minutes, kafka_paths, flocktime_progress, flocktime_checkpoints, flocktime_asides"
+        )
 
 
 def select(database, statement):

@@ -13,7 +13,7 @@ from flocktime.stream.kafka import results
 from tests.docs.pages import recipe
 from tests.kafka.broker import Event, until
 from tests.kafka.jobs import HOUR, now
-from tests.tables.operating import IN_MILLISECONDS, NUMERIC, PAGE, RECOMPUTE, final_rows, migrate, storing_asides
+from tests.tables.operating import BILL_ASIDES, IN_MILLISECONDS, NUMERIC, PAGE, RECOMPUTE, final_rows, migrate
 from tests.tables.storage import in_postgresql
 
 pytestmark = pytest.mark.processes
@@ -127,8 +127,8 @@ def test_final_rows_continue_after_a_restart_and_a_late_event(broker, database, 
     assert (database.rows(), final_rows(database, *changes)) == ([("a", {"n": 1})], [])
 
     broker.send(topic, [Event(0, {"key": "late", "at": past - HOUR}, past)])
-    with storing_asides(url) as store_aside, following(url, topic, query, aside=store_aside) as wait:
-        wait(lambda: database.sql("SELECT reason FROM asides") == [("late",)])
+    with following(url, topic, query) as wait:
+        wait(lambda: database.sql("SELECT reason FROM flocktime_asides") == [("late",)])
         send_heartbeats(broker, topic)
         wait(lambda: final_rows(database, *changes) == [("a", {"n": 1})])
         wait(lambda: broker.positions(topic, topic) == [3, 3])
@@ -214,7 +214,8 @@ def test_each_message_has_one_aside_after_a_recomputation(broker, database, foll
     url = migrate(database, NUMERIC)
     for _ in range(2):
         database.sql(RECOMPUTE)
-        with storing_asides(url) as store_aside, following(url, topic, MINUTES, aside=store_aside) as wait:
+        with following(url, topic, MINUTES) as wait:
             wait(lambda: database.counts() == [(5, 2, 2), (5, 2, 2)])
         assert database.rows() == [("a", {"n": 1}), ("a", {"n": 1})]
-        assert database.sql("SELECT count(*) FROM asides") == [(8,)]
+        assert database.sql("SELECT count(*) FROM flocktime_asides") == [(6,)], "a tombstone has no row"
+        database.sql(BILL_ASIDES)

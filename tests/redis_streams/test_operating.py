@@ -3,7 +3,6 @@
 import json
 import subprocess
 import threading
-from contextlib import nullcontext
 from types import SimpleNamespace
 
 import psycopg
@@ -16,7 +15,7 @@ from sqlalchemy import MetaData, NullPool, create_engine
 import flocktime.stream as fs
 from flocktime.stream.redis import results
 from tests.databases import postgres_tool
-from tests.docs.pages import recipe
+from tests.docs.pages import recipe, source
 from tests.redis_streams.collecting import fill
 from tests.tables.operating import (
     BILL_ASIDES,
@@ -26,10 +25,8 @@ from tests.tables.operating import (
     RECOMPUTE,
     final_rows,
     migrate,
-    storing_asides,
 )
-from tests.tables.storage import DISCONNECT_OTHERS, FOLLOWED, through_pgbouncer
-from tests.waiting import until
+from tests.tables.storage import FOLLOWED
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
@@ -38,7 +35,7 @@ FUTURE = 4_102_444_800
 STREAM = fs.Stream(time="at", max_delay=2)
 MINUTES = STREAM.window(fs.Tumbling(60), by="key", lateness=300, late=fs.Every(3600)).agg(n=fs.count())
 SESSIONS = STREAM.window(fs.Session(100), by="key", lateness=300).agg(n=fs.count())
-SESSIONS_OF_COLLECTOR = "SELECT 1 FROM pg_stat_activity WHERE datname = current_database() AND usename = 'collector'"
+TABLES = (*FOLLOWED, "flocktime_asides")
 MONTHLY = (
     "window_end, window_start)\n);",
     """window_end, window_start)) PARTITION BY RANGE (window_start);
@@ -68,10 +65,10 @@ def send(client, key, second, *, arrival=None, **fields):
 
 
 def definitions(database):
-    """The columns and indexes of the three tables."""
+    """The columns and indexes of the four tables."""
     columns = database.sql(f"""SELECT table_name, column_name, data_type, is_nullable, column_default
-        FROM information_schema.columns WHERE table_name IN {FOLLOWED} ORDER BY table_name, ordinal_position""")
-    indexes = database.sql(f"SELECT indexdef FROM pg_indexes WHERE tablename IN {FOLLOWED} ORDER BY indexname")
+        FROM information_schema.columns WHERE table_name IN {TABLES} ORDER BY table_name, ordinal_position""")
+    indexes = database.sql(f"SELECT indexdef FROM pg_indexes WHERE tablename IN {TABLES} ORDER BY indexname")
     return columns, indexes
 
 
@@ -80,7 +77,7 @@ def test_the_migration_creates_what_follow_creates(database, follow, unit, chang
     """The page's statements cannot drift from the product."""
     follow(database.url, fs.Stream(unit=unit).window(fs.Tumbling(60)).agg(n=fs.count()))
     created = definitions(database)
-    database.sql(f"DROP TABLE {', '.join(FOLLOWED)}")
+    database.sql(f"DROP TABLE {', '.join(TABLES)}")
     migrate(database, *changes)
     assert definitions(database) == created
 
@@ -125,7 +122,7 @@ def test_alembic_drops_only_other_tables(database):
 
     with engine.connect() as connection:
         context.configure(connection=connection)
-        assert dropped() == {*FOLLOWED, "results_2100_01", "asides", "obsolete", "results_archive"}
+        assert dropped() == {*TABLES, "results_2100_01", "obsolete", "results_archive"}
         recipe(PAGE, "def include_name", context=context, connection=connection, target_metadata=MetaData())
         assert dropped() == {"obsolete", "results_archive"}
 
@@ -170,121 +167,70 @@ def test_a_session_is_final_only_after_the_longest_session(client, database, fol
 
 
 def test_each_aside_is_stored_once(client, database, follow):
-    """A replay adds no row, and keeps the mark of a billed event."""
+    """A recomputation adds no row, and keeps the mark of a billed event."""
     url = migrate(database)
     send(client, "a", 0)
     send(client, "a", 1, arrival=400, amount="19.99")
     send(client, "a", 2, arrival=400, amount="\0\ud800", ratio=float("nan"))
     for text in b"\xff\0", b'{"key": "no time"}', b"[" * 5000:
         client.xadd("events", {"json": text}, id=f"{1000 * (FUTURE + 400)}-*")
-    with storing_asides(url) as store_aside:
-        follow(url, aside=store_aside)
-        database.sql(BILL_ASIDES)
-        database.sql(RECOMPUTE)
-        follow(url, aside=store_aside)
+    follow(url)
+    assert database.sql(source(PAGE, "AS example"))[0][:3] == ("late", None, 2)
+    billed = database.sql(BILL_ASIDES)
+    database.sql(RECOMPUTE)
+    follow(url)
     assert database.counts() == [(6, 2, 3)]
-    assert database.sql("SELECT count(*), count(billed_at) FROM asides") == [(5, 5)]
-    late = database.sql("SELECT record, windows FROM asides WHERE reason = 'late' ORDER BY record")
+    assert database.sql("SELECT count(*), count(handled_at) FROM flocktime_asides") == [(5, 5)]
+    late = sorted((record, windows) for reason, record, windows, _ in billed if reason == "late")
     assert [json.loads(record)["amount"] for record, _ in late] == ["19.99", "\0\ud800"]
-    assert json.loads(late[0][1]) == [["2100-01-01 00:00:00+00:00", "2100-01-01 00:01:00+00:00"]]
+    assert json.loads(late[0][1]) == [["2100-01-01 00:00:00.000000+00:00", "2100-01-01 00:01:00.000000+00:00"]]
 
 
-def test_asides_are_stored_behind_pgbouncer(client, database, follow, postgres):
-    """By default, psycopg prepares the sixth insert, under a name that an earlier collector has left on the server."""
-    migrate(database)
-    send(client, "a", 0)
-    with through_pgbouncer(database, postgres) as url:
-        # The pool has two connections, so two of three collectors must share a connection.
-        for deployment in range(3):
-            for second in range(10):
-                send(client, "a", second, arrival=400, deployment=deployment)
-            with storing_asides(url) as store_aside:
-                follow(url, aside=store_aside)
-    assert database.sql("SELECT count(*) FROM asides") == [(30,)]
+def test_a_recomputation_deletes_the_asides_that_it_counts(client, database, follow):
+    """The corrected query accepts the event that the first query has rejected."""
+    url = migrate(database)
+    send(client, "a", 0, cents=1)
+    send(client, "a", 1)
+    send(client, "open", 100, cents=1)
+    follow(url, STREAM.window(fs.Tumbling(60), by="key").agg(n=fs.sum("cents")))
+    database.sql(RECOMPUTE)
+    follow(url)
+    assert (database.rows(), database.sql(BILL_ASIDES)) == ([("a", {"n": 2})], [])
 
 
-def test_each_aside_is_billed_once_while_others_arrive(database):
+def test_each_aside_is_billed_once_while_others_arrive(client, database, follow):
     """An event that is stored during an invoice is on the next invoice, and a failed invoice marks nothing."""
+    url = migrate(database)
+
+    def reject(key):
+        send(client, key, 0, arrival=400)
+        follow(url)
 
     def bill():
-        return [json.loads(record) for _, record, _, _ in database.sql(BILL_ASIDES)]
+        return [json.loads(record)["key"] for _, record, _, _ in database.sql(BILL_ASIDES)]
 
-    with storing_asides(migrate(database)) as store_aside:
-        store_aside(fs.Aside("first", 0, "late"))
-        with database.connection.transaction(force_rollback=True):
-            assert bill() == ["first"]
-        with database.connection.transaction():
-            assert bill() == ["first"]
-            store_aside(fs.Aside("second", 1, "late"))
+    reject("first")
+    with database.connection.transaction(force_rollback=True):
+        assert bill() == ["first"]
+    with database.connection.transaction():
+        assert bill() == ["first"]
+        reject("second")
     assert bill() == ["second"]
     assert bill() == []
 
 
-def test_any_record_can_be_stored(database):
-    """A custom ``decode`` can return what JSON cannot represent, and some asides have no record."""
-    cycle = []
-    cycle.append(cycle)
-    deep = []
-    for _ in range(100_000):
-        deep = [deep]
-    records = [b"\0\xff", {(1, 2): "\0"}, cycle, deep, {1, 2}, "x" * 1_000_000]
-    asides = [fs.Aside(record, 0, "bad", error=ValueError("\0\ud800")) for record in records]
-    asides += [fs.Aside(None, None, "bad", ((start, start + 60),)) for start in (0, 60)]
-    with storing_asides(migrate(database)) as store_aside:
-        for aside in 2 * asides:
-            store_aside(aside)
-    assert database.sql("SELECT count(*) FROM asides") == [(len(asides),)]
-
-
-def test_an_aside_survives_a_failed_insert(client, database, follow):
-    """The exception ends the collector, and the restart repeats the aside."""
+def test_only_asides_that_were_handled_long_ago_are_deleted(client, database, follow):
+    """A dismissed event is not billed either."""
     url = migrate(database)
-    send(client, "a", 0)
-    send(client, "a", 1, arrival=400)
-    database.sql("REVOKE INSERT ON asides FROM collector")
-    with pytest.raises(psycopg.errors.InsufficientPrivilege), storing_asides(url) as store_aside:
-        follow(url, aside=store_aside)
-    database.sql("GRANT INSERT ON asides TO collector")
-    with storing_asides(url) as store_aside:
-        follow(url, aside=store_aside)
-    assert database.sql("SELECT reason FROM asides") == [("late",)]
-
-
-@pytest.fixture
-def name(database):
-    """The name of the database. Later tests share the database, so its settings and privileges are restored."""
-    name = database.connection.info.dbname
-    yield name
-    database.sql(f"ALTER DATABASE {name} RESET ALL; GRANT CONNECT ON DATABASE {name} TO PUBLIC")
-
-
-def test_an_aside_is_stored_after_an_idle_session_timeout(database, name):
-    """The recipe replaces a connection that PostgreSQL has closed."""
-    url = migrate(database)
-    database.sql(f"ALTER DATABASE {name} SET idle_session_timeout = 200")
-    with storing_asides(url) as store_aside:
-        until(lambda: not database.sql(SESSIONS_OF_COLLECTOR))
-        store_aside(fs.Aside("first", 0, "late"))
-    assert database.sql("SELECT reason FROM asides") == [("late",)]
-
-
-@pytest.mark.parametrize(("outage_s", "stored"), [(50, 1), (70, 0)])
-def test_an_aside_waits_a_minute_for_a_restart(database, name, outage_s, stored):
-    """The server ends the session and refuses new connections for a while, as in a restart. A longer outage raises its error."""
-    clock = SimpleNamespace(now_s=0, monotonic=lambda: clock.now_s)
-
-    def sleep(_seconds):
-        clock.now_s += 10
-        if clock.now_s > outage_s:
-            database.sql(f"GRANT CONNECT ON DATABASE {name} TO PUBLIC")
-
-    clock.sleep = sleep
-    with storing_asides(migrate(database), time=clock) as store_aside:
-        database.sql(f"REVOKE CONNECT ON DATABASE {name} FROM PUBLIC")
-        database.sql(DISCONNECT_OTHERS)
-        with nullcontext() if stored else pytest.raises(psycopg.OperationalError):
-            store_aside(fs.Aside("first", 0, "late"))
-    assert database.sql("SELECT count(*) FROM asides") == [(stored,)]
+    send(client, "future", 3000, arrival=1)
+    send(client, "late", 0, arrival=400)
+    follow(url)
+    database.sql(source(PAGE, "AND reason = 'future'"))
+    for days, reasons in (29, [("future",), ("late",)]), (2, [("late",)]):
+        database.sql(f"UPDATE flocktime_asides SET handled_at = handled_at - interval '{days} days'")
+        database.sql(source(PAGE, "DELETE FROM flocktime_asides"))
+        assert database.sql("SELECT reason FROM flocktime_asides ORDER BY reason") == reasons
+    assert [reason for reason, *_ in database.sql(BILL_ASIDES)] == ["late"]
 
 
 @pytest.mark.parametrize(("may_delete", "counts"), [(True, [2]), (False, [1, 2])])

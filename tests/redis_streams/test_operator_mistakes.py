@@ -1,9 +1,11 @@
 """Two mistakes of operators: ``follow`` on a table that has rows but no progress, and a loop under the name of ``follow``."""
 
 import asyncio
+import re
+import shlex
 import threading
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import aclosing
+from contextlib import aclosing, nullcontext
 
 import pytest
 import redis.asyncio
@@ -152,19 +154,24 @@ def test_other_starts_are_not_taken_for_the_mistake(client, database, source, fo
 
 
 @only_sqlite
-def test_a_loop_is_warned_before_it_takes_a_result_from_the_table(client, database, source, follow, caplog):
-    """A team that stays with its own sink is not warned again, and can return to ``follow``."""
+def test_a_loop_is_refused_before_it_takes_a_result_from_the_table(client, database, source, follow):
+    """After the error's command, a loop continues the open window, and the team can still return to ``follow``."""
     follow(0, 1)
     add(client, 2)
-    assert [FOLLOWED in caplog.text for _ in source()] == [True]
-    list(source())
-    follow(3)
-    assert (caplog.text.count(FOLLOWED), database.keys()) == (1, ["0", "2"])
+    with pytest.raises(ValueError, match=FOLLOWED) as raised:
+        next(source())
+    follow()
+    assert database.keys() == ["0", "1"]
+    client.execute_command(*shlex.split(re.search("redis-cli (.*)", str(raised.value))[1]))
+    add(client, 3)
+    assert [(pane.key, pane.value) for pane in source()] == [(2, {"n": 4})]
+    follow(4)
+    assert database.keys() == ["0", "1", "3"]
 
 
 @only_sqlite
-def test_a_loop_that_stands_by_is_warned_at_once_and_only_once(client, database, collect, caplog):
-    """The warning comes before the loop takes any result from the table."""
+def test_a_loop_is_refused_before_it_stands_by(client, database, source):
+    """It would otherwise take the table's results at the next deployment."""
     add(client, 0, 1)
     stop = threading.Event()
     panes = results(MINUTES, client, "events", name="test", retention=None, stop=stop)
@@ -172,19 +179,17 @@ def test_a_loop_that_stands_by_is_warned_at_once_and_only_once(client, database,
         following = pool.submit(table.follow, panes)
         try:
             until(lambda: client.hget(CHECKPOINT, "followed"))
-            loop = collect(MINUTES).until(lambda: FOLLOWED in caplog.text)
+            with pytest.raises(ValueError, match=FOLLOWED):
+                next(source())
         finally:
             stop.set()
         following.result()
-    add(client, 2)
-    loop.until(lambda: loop.panes)
-    assert caplog.text.count(FOLLOWED) == 1
 
 
 @only_sqlite
 @pytest.mark.parametrize("has_table", [False, True])
 @pytest.mark.parametrize("is_async", [False, True])
-def test_only_a_loop_without_a_table_is_warned(server, database, source, follow, caplog, has_table, is_async):
+def test_only_a_loop_without_a_table_is_refused(server, database, source, follow, has_table, is_async):
     """A loop that writes to a table with its source as ``run`` is an ordinary program."""
 
     def note(panes):
@@ -200,11 +205,11 @@ def test_only_a_loop_without_a_table_is_warned(server, database, source, follow,
 
     follow(0, 1)
     add(server.client, 2)
-    if is_async:
-        asyncio.run(fetch_one())
-    else:
-        list(note(source()))
-    assert caplog.text.count(FOLLOWED) == (0 if has_table else 1)
+    with nullcontext() if has_table else pytest.raises(ValueError, match=FOLLOWED):
+        if is_async:
+            asyncio.run(fetch_one())
+        else:
+            assert list(note(source()))
 
 
 @only_sqlite

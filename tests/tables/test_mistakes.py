@@ -130,7 +130,7 @@ def test_wrong_times_in_between_are_shown():
         fs.Table(":memory:", "results").replace([], between=("2026-01-01", None))
 
 
-@pytest.mark.parametrize("name", ["flocktime_progress", "flocktime_checkpoints"])
+@pytest.mark.parametrize("name", ["flocktime_progress", "flocktime_checkpoints", "flocktime_asides"])
 def test_the_tables_of_follow_are_refused(name, tmp_path):
     """Results under these names would stop every collector of the database."""
     with pytest.raises(ValueError, match=f"{name}.*choose another name"):
