@@ -192,9 +192,10 @@ def test_a_recomputation_deletes_the_asides_that_it_counts(client, database, fol
     send(client, "a", 0, cents=1)
     send(client, "a", 1)
     send(client, "open", 100, cents=1)
-    follow(url, STREAM.window(fs.Tumbling(60), by="key").agg(n=fs.sum("cents")))
+    minutes = STREAM.window(fs.Tumbling(60), by="key")
+    follow(url, minutes.agg(n=fs.sum(lambda event: event["cents"])))
     database.sql(RECOMPUTE)
-    follow(url)
+    follow(url, minutes.agg(n=fs.sum(lambda event: event.get("cents", 1))))
     assert (database.rows(), database.sql(BILL_ASIDES)) == ([("a", {"n": 2})], [])
 
 
