@@ -170,7 +170,7 @@ def test_a_loop_is_refused_before_it_takes_a_result_from_the_table(client, datab
 
 
 @only_sqlite
-def test_a_loop_is_refused_before_it_stands_by(client, database, source):
+def test_a_loop_is_refused_before_it_stands_by(client, database, collect):
     """It would otherwise take the table's results at the next deployment."""
     add(client, 0, 1)
     stop = threading.Event()
@@ -180,7 +180,7 @@ def test_a_loop_is_refused_before_it_stands_by(client, database, source):
         try:
             until(lambda: client.hget(CHECKPOINT, "followed"))
             with pytest.raises(ValueError, match=FOLLOWED):
-                next(source())
+                collect(MINUTES).join()
         finally:
             stop.set()
         following.result()

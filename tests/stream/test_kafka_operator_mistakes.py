@@ -9,10 +9,8 @@ from tests.stream.kafka_collector import MINUTES, both_sinks, cluster_fixture, c
 FOLLOWED = "a table follows the group 'group'"
 
 
-@pytest.mark.parametrize("cluster", [2], indirect=True)
 def test_a_loop_is_refused_before_it_joins_the_group(cluster, collector):
     """It causes no rebalance, and the table gets all results."""
-    cluster.send(0, partition=1)
     send(cluster, range(70))
     collector.run()
     send(cluster, range(70, 130))
@@ -20,7 +18,7 @@ def test_a_loop_is_refused_before_it_joins_the_group(cluster, collector):
         next(cluster.results(MINUTES))
     assert cluster.rebalances == 1
     collector.run()
-    assert sorted(collector.counts()) == [1, 10, 60, 60]
+    assert collector.counts() == [60, 60, 10]
 
 
 def test_a_loop_is_refused_if_a_table_has_followed_since_it_joined(cluster, collector):

@@ -7,6 +7,7 @@ from types import SimpleNamespace
 
 from flocktime.stream.kafka import results as kafka_results
 from flocktime.stream.kafka._group import Group
+from flocktime.stream.kafka._reader import readers
 from flocktime.stream.redis import _scripts
 from flocktime.stream.redis import results as redis_results
 from tests.stream import kafka_sessions as kafka
@@ -100,6 +101,7 @@ class KafkaMember:
         reader._topic, reader._member, reader._stop = topic, member, threading.Event()
         reader._resumer = reader._plan.resumer(Group("g", topic, member))
         reader._assign([0])
+        readers.discard(reader)  # No loop runs that would end its metrics.
 
     def offsets_at(self, times):
         return {n: next((at for at, entry in enumerate(self.log) if entry[0] >= ms), -1) for n, ms in times.items()}
