@@ -22,6 +22,7 @@ def final(panes):
 
 if __name__ == "__main__":
     settings = json.loads(sys.argv[1])
-    for _, panes in results(paths(), settings["config"], settings["topic"]):
+    # The messages that close the last sessions are bad records.
+    for _, panes in results(paths(), settings["config"], settings["topic"], aside=id):
         for line in final(panes):
             print(line, flush=True)

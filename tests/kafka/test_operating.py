@@ -214,7 +214,7 @@ def test_each_message_has_one_aside_after_a_recomputation(broker, database, foll
     url = migrate(database, NUMERIC)
     for _ in range(2):
         database.sql(RECOMPUTE)
-        with following(url, topic, MINUTES) as wait:
+        with following(url, topic, MINUTES, per_partition=True) as wait:
             wait(lambda: database.counts() == [(5, 2, 2), (5, 2, 2)])
         assert database.rows() == [("a", {"n": 1}), ("a", {"n": 1})]
         assert database.sql("SELECT count(*) FROM flocktime_asides") == [(6,)], "a tombstone has no row"
