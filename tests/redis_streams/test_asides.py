@@ -279,6 +279,22 @@ def test_asides_are_stored_and_deleted_behind_pgbouncer(client, database, follow
 
 
 @only_postgresql
+def test_a_large_batch_is_deleted_within_a_statement_timeout(
+    client, database, follow, follow_until_killed, monkeypatch
+):
+    """A trigger stands in for the timeout: it cancels each statement that deletes more rows than one piece."""
+    monkeypatch.setattr(asides, "PIECE_ROWS", 100)
+    send(client, 0, count=1050, amount=1)
+    follow_until_killed()
+    database.sql("""CREATE FUNCTION cancel() RETURNS trigger LANGUAGE plpgsql AS $$ BEGIN
+            IF (SELECT count(*) FROM deleted) > 100 THEN RAISE 'too slow'; END IF; RETURN NULL; END $$;
+        CREATE TRIGGER cancel AFTER DELETE ON flocktime_asides REFERENCING OLD TABLE AS deleted EXECUTE FUNCTION cancel()""")
+    assert len(kept(database)) == 1050
+    follow(query=EITHER)
+    assert kept(database) == []
+
+
+@only_postgresql
 @pytest.mark.parametrize("missing", [["flocktime_asides"], ["results", "flocktime_progress", "flocktime_asides"]])
 def test_one_error_has_the_statements_for_all_missing_tables(client, database, follow, missing):
     """It is raised before the collector asks for the lease, and its statements are sufficient."""

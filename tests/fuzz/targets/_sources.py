@@ -10,6 +10,7 @@ from types import SimpleNamespace
 
 import flocktime.stream as fs
 import flocktime.stream.redis
+from flocktime.stream._engine.asides import log_some
 from flocktime.stream.redis import _collector, _scripts
 from tests.fuzz.targets._queries import START_MS
 from tests.stream.kafka_cluster import Cluster, item
@@ -37,14 +38,14 @@ class Redis:
         self._now_ms = START_MS + 1000 * second
         self._entries.append([f"{self._now_ms}-{len(self._entries)}", fields])
 
-    def results(self, query):
+    def results(self, query, **options):
         """The results of a collector that stops once it has read all entries."""
         self._reads = 0
         stop = SimpleNamespace(is_set=lambda: self._reads >= 2)
-        return flocktime.stream.redis.results(query, self, "events", name="test", retention=None, stop=stop)
+        return flocktime.stream.redis.results(query, self, "events", name="test", retention=None, stop=stop, **options)
 
     def panes(self, query):
-        return list(self.results(query))
+        return list(self.results(query, aside=log_some()))
 
     def get_connection_kwargs(self):
         return {"socket_timeout": 5}
@@ -91,11 +92,11 @@ class Kafka:
         log = self.cluster.logs[0]
         log.append(item(0, len(log), ms, line or None))
 
-    def results(self, query):
-        return self.cluster.results(query, seconds=0.5)
+    def results(self, query, **options):
+        return self.cluster.results(query, seconds=0.5, **options)
 
     def panes(self, query):
-        return [pane for _, panes in self.results(query) for pane in panes]
+        return [pane for _, panes in self.results(query, aside=log_some()) for pane in panes]
 
 
 def follow(source, query):
