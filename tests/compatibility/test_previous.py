@@ -14,6 +14,7 @@ from collections.abc import Callable, Iterator
 from contextlib import ExitStack, suppress
 from itertools import permutations
 from pathlib import Path
+from random import Random
 from types import SimpleNamespace
 
 import pytest
@@ -36,9 +37,11 @@ from tests.compatibility.releases import PREVIOUS, latest_readings
 from tests.compatibility.service import ROUND_S
 from tests.compatibility.upgrade_steps import STEPS
 from tests.compatibility.versions import Remote, Version, json_output, service, started
+from tests.ledger.deployment import Deployment, upgrade
+from tests.ledger.servers import Stream
 from tests.redis_streams.server import PROGRAM, Server
 from tests.repository import ROOT
-from tests.tables.storage import in_sqlite
+from tests.tables.storage import in_postgresql, in_sqlite
 from tests.waiting import until
 
 pytestmark = pytest.mark.processes
@@ -202,6 +205,40 @@ def test_the_previous_collector_reads_resent_entries(start: Start) -> None:
         redis.client.xadd("events", {"json": "bad"})
         [value] = start("previous").call("collect", redis.url)
     assert value["steps"] == [10, 11]
+
+
+@pytest.fixture
+def on_redis(postgres: str, tmp_path: Path, rng: Random) -> Iterator[Deployment]:
+    if PROGRAM is None:
+        pytest.skip("redis-server is not installed")
+    with (
+        Server() as redis,
+        in_postgresql(postgres) as database,
+        Deployment(Stream(redis), database, tmp_path, rng) as deployment,
+    ):
+        yield deployment
+
+
+@pytest.mark.parametrize("may_create_tables", [True, False])
+def test_an_upgrade_loses_no_event(on_redis: Deployment, may_create_tables: bool) -> None:
+    """Each event is counted or kept. If the new collector is refused, the old collector keeps running."""
+    upgrade(on_redis, may_create_tables=may_create_tables)
+
+
+def test_a_table_whose_progress_was_deleted(on_redis: Deployment) -> None:
+    """The previous release continues the open windows whose old rows the current version has taken over."""
+    collector = on_redis.start()
+    on_redis.send()
+    on_redis.catch_up()
+    on_redis.end(collector)
+    on_redis.database.sql("UPDATE results SET revision = revision + 100")
+    on_redis.database.sql("DELETE FROM flocktime_progress; DELETE FROM flocktime_checkpoints")
+    collector = on_redis.start()
+    on_redis.catch_up()
+    on_redis.end(collector)
+    on_redis.start("previous")
+    on_redis.send()
+    on_redis.check_ledger()
 
 
 def test_recorded_status(capsys: pytest.CaptureFixture[str]) -> None:

@@ -4,6 +4,7 @@ import json
 import sys
 from collections import deque
 from concurrent.futures import Future
+from contextlib import contextmanager
 from functools import partial
 from types import SimpleNamespace
 
@@ -150,6 +151,26 @@ class Cluster:
         end = self.now + seconds
         stop = SimpleNamespace(is_set=lambda: self.now >= end)
         return results(query, self.config, "topic", stop=stop, **options)
+
+    def rebalance(self, numbers):
+        """Revoke the member's partitions, and assign these partitions at its next poll."""
+        self.unsubscribe()
+        self.assignable = numbers
+        self._is_joining = True
+
+    def forget_member(self):
+        """Drop a member that has ended without leaving the group."""
+        self._positions = {}
+        self._reported_ends = {}
+        self.assignable = None
+
+    @contextmanager
+    def frozen_member(self):
+        """Let another member work in the block. Afterwards, the current member continues as if it still had its partitions."""
+        names = "_positions", "_reported_ends", "_is_joining", "_on_assign", "_on_revoke"
+        own = {name: getattr(self, name) for name in names}
+        yield
+        vars(self).update(own)
 
     # The methods of AdminClient.
 

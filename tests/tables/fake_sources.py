@@ -3,14 +3,28 @@
 import json
 import threading
 from contextlib import suppress
+from itertools import count
 from types import SimpleNamespace
 
+from flocktime.stream._table import pending, progress, transactions
 from flocktime.stream.kafka import results as kafka_results
 from flocktime.stream.kafka._group import Group
 from flocktime.stream.kafka._reader import readers
-from flocktime.stream.redis import _scripts
+from flocktime.stream.redis import _collector, _following, _lease, _scripts
 from flocktime.stream.redis import results as redis_results
 from tests.stream import kafka_sessions as kafka
+
+
+def simulate_time(monkeypatch):
+    """Each look at the time takes 0.2 s, so heartbeats and checkpoints fall between the batches."""
+    ticks = count()
+    for module in progress, transactions, _collector, _following:
+        monkeypatch.setattr(module, "monotonic", lambda: next(ticks) / 5)
+    for module in "redis._lease", "redis._checkpoints", "kafka._reader":
+        monkeypatch.setattr(f"flocktime.stream.{module}.monotonic", lambda: 0)
+    monkeypatch.setattr(_collector, "POLL_S", 0)
+    monkeypatch.setattr(pending, "ROWS_PER_STATEMENT", 3)
+    monkeypatch.setattr(_lease, "warn_without_timeout", lambda *_: None)
 
 
 class Crash(BaseException):
@@ -64,7 +78,8 @@ class Redis:
         self.idle = 0 if unread or self.future else self.idle + 1
         if self.idle > 12:
             self.stop.set()
-        return [self.now, len(self.entries), 0, b"0-0", batch == unread, json.dumps(batch).encode()]
+        text = json.dumps(batch, ensure_ascii=False).encode(errors="surrogateescape")
+        return [self.now, len(self.entries), 0, b"0-0", batch == unread, text]
 
     def go_back(self, snapshots, resend):
         del snapshots[self.random.randrange(len(snapshots)) + 1 :]

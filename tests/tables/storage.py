@@ -16,7 +16,7 @@ from tests.waiting import until
 
 START = datetime(2026, 1, 1, tzinfo=UTC)
 #: The tables that ``follow`` writes.
-FOLLOWED = "results", "flocktime_progress", "flocktime_checkpoints"
+FOLLOWED = "results", "flocktime_progress", "flocktime_checkpoints", "flocktime_asides"
 #: A further parameter of the fixture ``database``: PostgreSQL, in which even a single row takes the path for many rows.
 AT_ONCE = "postgresql-at-once"
 DISCONNECT_OTHERS = """SELECT pg_terminate_backend(pid, 60000) FROM pg_stat_activity
@@ -31,7 +31,8 @@ def pane(key, minute=0, **value):
 class Database:
     def __init__(self, kind, url, connection):
         self.kind, self.url, self.connection = kind, url, connection
-        self._backups = 0
+        #: For each backup, the name of each table's copy.
+        self._backups = []
 
     def table(self, run="test"):
         return fs.Table(self.url, "results", run=run)
@@ -50,17 +51,31 @@ class Database:
     def counts(self):
         return self.sql("SELECT records, late, bad FROM flocktime_progress ORDER BY partition")
 
+    def followed(self):
+        """The tables of ``follow`` that exist. With ``aside=``, it creates no table of asides."""
+        found = self.sql(
+            "SELECT name FROM sqlite_master" if self.kind == "sqlite" else "SELECT tablename FROM pg_tables"
+        )
+        return [name for name in FOLLOWED if (name,) in found]
+
     def back_up(self):
         """Copy the tables of ``follow`` while it does not write, and return the argument for ``restore``."""
-        self._backups += 1
-        for name in FOLLOWED:
-            self.sql(f"CREATE TABLE backup_{self._backups}_{name} AS SELECT * FROM {name}")
-        return self._backups
+        copies = {name: f"backup_{len(self._backups)}_{name}" for name in self.followed()}
+        for name, copy in copies.items():
+            self.sql(f"CREATE TABLE {copy} AS SELECT * FROM {name}")
+        self._backups.append(copies)
+        return copies
 
     def restore(self, backup):
-        for name in FOLLOWED:
+        for name in self.followed():
             self.sql(f"DELETE FROM {name}")
-            self.sql(f"INSERT INTO {name} SELECT * FROM backup_{backup}_{name}")
+            if name in backup:
+                self.sql(f"INSERT INTO {name} SELECT * FROM {backup[name]}")
+
+    def drop_backups(self):
+        while self._backups:
+            for copy in self._backups.pop().values():
+                self.sql(f"DROP TABLE {copy}")
 
 
 @contextmanager

@@ -5,18 +5,20 @@ from __future__ import annotations
 import json
 import re
 import signal
+from collections import Counter
 from datetime import datetime
 from itertools import chain
 from typing import NamedTuple
 
 from tests.kafka.sweep.collector import TABLE
-from tests.kafka.sweep.scenarios import MAX_DELAY_S, PARTITIONS, PARTS, Scenario, records
+from tests.kafka.sweep.scenarios import MAX_DELAY_S, PARTITIONS, PARTS, Scenario, records, rejected
 from tests.kafka.sweep.storage import Storage
 
 #: No trial loses a message, so this advice would make an operator destroy good results.
 _HARMFUL_ADVICE = re.compile(r"RecordsDeleted: |reset-offsets|new table|new group\.id|discard the")
 
 _SELECT_ROWS = f"SELECT key, window_start, window_end, CAST(value AS text), kind FROM {TABLE}"
+_SELECT_ASIDES = "SELECT partition, reason FROM flocktime_asides WHERE record IS NOT NULL"
 _SELECT_PROGRESS = "SELECT partition, CAST(complete_until AS text), CAST(idle_until AS text) FROM flocktime_progress"
 
 
@@ -45,11 +47,13 @@ class Snapshot(NamedTuple):
         rows: Each row, with its kind.
         complete_until: By partition, as a Unix time.
         idle_at: By partition, the Unix time at which it had no unread message, according to ``idle_until``.
+        asides: How many records are stored for each partition and reason.
     """
 
     rows: dict[Row, str]
     complete_until: dict[int, float]
     idle_at: dict[int, float]
+    asides: Counter[tuple[int, str]]
 
     def is_idle_after(self, moment: float) -> bool:
         return all(self.idle_at.get(partition, 0) > moment for partition in PARTITIONS)
@@ -57,16 +61,17 @@ class Snapshot(NamedTuple):
 
 def read_snapshot(storage: Storage) -> Snapshot | None:
     """Return ``None`` if the tables cannot be read yet."""
-    found = storage.read(_SELECT_ROWS, _SELECT_PROGRESS)
+    found = storage.read(_SELECT_ROWS, _SELECT_PROGRESS, _SELECT_ASIDES)
     if found is None:
         return None
-    rows, progress = found
+    rows, progress, asides = found
     return Snapshot(
         rows={
             Row(int(key), int(start), int(end), json.loads(value)["n"]): kind for key, start, end, value, kind in rows
         },
         complete_until={partition: _seconds(complete) for partition, complete, _ in progress if complete},
         idle_at={partition: _seconds(idle) + MAX_DELAY_S for partition, _, idle in progress if idle},
+        asides=Counter(asides),
     )
 
 
@@ -108,6 +113,13 @@ def check_idle_until(snapshot: Snapshot, sent: list[Sent]) -> None:
         stored = sum(row.n for row in snapshot.rows if row.pump == pump)
         if stored < passed:
             raise Wrong(f"idle_until of partition {pump} has passed {passed} records, but its rows contain {stored}")
+
+
+def check_final_asides(snapshot: Snapshot) -> None:
+    """Each rejected message is stored once."""
+    expected = Counter((partition, reason) for part in PARTS for partition, reason, _, _ in rejected(part))
+    if snapshot.asides != expected:
+        raise Wrong(f"the asides are {snapshot.asides} instead of {expected}")
 
 
 def check_final_rows(snapshot: Snapshot, batch: set[Row]) -> None:

@@ -70,6 +70,16 @@ def records(minutes: list[int]) -> list[dict[str, Any]]:
     ]
 
 
+def rejected(minutes: list[int]) -> list[tuple[int, str, Any, int]]:
+    """The messages that follow the records of a part, each as its partition, its aside's reason, its value and its time."""
+    ms = _BEGINNING_MS + 60_000 * minutes[-1]
+    found = []
+    for pump in PARTITIONS:
+        found.append((pump, "bad", b"not JSON", ms))
+        found.append((pump, "late", {"pump": pump, "at": 1, "is_wanted": True}, ms))
+    return found
+
+
 #: CI runs only this scenario.
 DEFAULT = Scenario("tumbling-resume")
 

@@ -86,7 +86,7 @@ def check_coverage(outcomes):
 
 @pytest.mark.parametrize("scenario", SCENARIOS, ids=lambda scenario: scenario.name, indirect=True)
 def test_each_request_fails(scenario, broker, postgres, tmp_path, check_trials):
-    """The final rows equal a batch, the progress is never ahead of the rows, and the log never advises a reset."""
+    """The rows equal a batch, each aside is stored once, the progress is never ahead, and the log never advises a reset."""
     sweep = Sweep(broker, scenario, tmp_path, postgres=postgres)
     seen = sweep.count_requests()
     assert {"Metadata", "ListOffsets", "OffsetFetch", "Fetch"} <= seen.keys(), "the collector has bypassed the relay"

@@ -16,7 +16,7 @@ from tests.kafka.sweep.collector import LOG, Collector
 from tests.kafka.sweep.faults import Fault
 from tests.kafka.sweep.protocol import TOPIC_PREFIX
 from tests.kafka.sweep.relay import Relay
-from tests.kafka.sweep.scenarios import FIRST_OFFSETS, PARTITIONS, PARTS, Scenario, records
+from tests.kafka.sweep.scenarios import FIRST_OFFSETS, PARTITIONS, PARTS, Scenario, records, rejected
 from tests.kafka.sweep.storage import InPostgreSQL, InSQLite
 
 #: The pause between two checks of the table.
@@ -76,7 +76,9 @@ class Trial:
             else:
                 self._run(self.relay.address, PARTS[:2], FIRST_OFFSETS[0])
                 self._run(self._broker.address, PARTS[2:], FIRST_OFFSETS[1])
-            checks.check_final_rows(until(self._checked_snapshot), self._batch)
+            final = until(self._checked_snapshot)
+            checks.check_final_rows(final, self._batch)
+            checks.check_final_asides(final)
             if self._scenario.in_postgresql and not self._faults:
                 assert self._storage.has_shared_a_transaction()
         finally:
@@ -123,6 +125,7 @@ class Trial:
     def _send(self, minutes: list[int]) -> None:
         part = records(minutes)
         events = [Event(record["pump"], record, record["at"]) for record in part]
+        events += [Event(partition, value, ms) for partition, _, value, ms in rejected(minutes)]
         # If a new partition rejects the first request, a second request in flight could overtake it.
         self._broker.send(self._topic, events, **{"max.in.flight": 1})
         earlier = self._sent[-1].total if self._sent else 0

@@ -10,7 +10,7 @@ import psycopg
 import redis
 
 import flocktime.stream as fs
-from tests.redis_streams.sweep.events import BASE, GAP_S, MAX_DELAY_S, STEPS, STREAM
+from tests.redis_streams.sweep.events import BASE, GAP_S, MAX_DELAY_S, REJECTED, STEPS, STREAM
 
 #: An operator who follows such advice loses results.
 _HARMFUL_ADVICE = re.compile("redis-cli|discard|skip|new table|another name")
@@ -39,10 +39,17 @@ def check_rows(database):
 
 def check_counts(database):
     """The columns ``records``, ``late`` and ``bad`` count each entry once."""
-    bad = len(STEPS)
-    records = bad + sum(len(step.records) for step in STEPS)
+    records = sum(len(REJECTED) + len(step.records) for step in STEPS)
+    expected = records, len(STEPS), 2 * len(STEPS)
     counts = database.counts()
-    assert counts == [(records, 0, bad)], f"records, late and bad are {counts} instead of {records, 0, bad}"
+    assert counts == [expected], f"records, late and bad are {counts} instead of {expected}"
+
+
+def check_asides(database):
+    """Each rejected entry has exactly one row, also if it was trimmed since."""
+    found = database.sql("SELECT reason, count(*), count(DISTINCT position) FROM flocktime_asides GROUP BY reason")
+    expected = {(reason, len(STEPS), len(STEPS)) for reason in REJECTED}
+    assert set(found) == expected, f"the asides and their entries are {found} instead of {expected}"
 
 
 def check_progress(database):

@@ -14,10 +14,16 @@ MAX_DELAY_S = 1
 
 _EVENTS = fs.Stream(time="at", unit="s", max_delay=MAX_DELAY_S, max_lead=2_000_000)
 QUERY = _EVENTS.window(fs.Session(GAP_S), by="key", lateness=300, early=fs.Count(2)).agg(n=fs.count())
+#: An entry for each reason of an aside.
+REJECTED = {
+    "bad": "a bad entry",
+    "late": json.dumps({"key": "a", "at": 1}),
+    "future": json.dumps({"key": "a", "at": BASE + 10_000_000}),
+}
 
 
 class Step(NamedTuple):
-    """Entries that arrive together: one bad entry, and some events.
+    """Entries that arrive together: the entries of ``REJECTED``, and some events.
 
     Attributes:
         arrival: The time in the ids. With 0, the entries arrive at the present time, so a collector can trim them.
@@ -34,7 +40,7 @@ class Step(NamedTuple):
     def add_to(self, client):
         entry_id = f"{1000 * (BASE + self.arrival)}-*" if self.arrival else "*"
         with client.pipeline() as transaction:
-            for text in ["a bad entry", *map(json.dumps, self.records)]:
+            for text in [*REJECTED.values(), *map(json.dumps, self.records)]:
                 transaction.xadd(STREAM, {"json": text}, id=entry_id)
             transaction.execute()
 

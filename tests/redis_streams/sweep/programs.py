@@ -47,6 +47,7 @@ class Program:
             table.follow(results(QUERY, client, STREAM, **options))
 
     async def _collect_async(self, port, url, options):
+        options["aside"] = lambda _: None  # Only follow keeps asides. A loop would raise an error.
         async with self.connect(port) as client, aclosing(results_async(QUERY, client, STREAM, **options)) as panes:
             with fs.Table(url, "results", run=panes) as table:
                 async for pane in panes:

@@ -54,7 +54,7 @@ class Trial:
         """Run a collector, add each step when it has read all entries, and then stop it. If it ends early, restart it."""
         name = self.database.connection.info.dbname
         url = f"postgresql://postgres@127.0.0.1:{self.relay.ports[POSTGRES]}/{name}?sslmode=disable&gssencmode=disable"
-        options = {"name": "test", "retention": retention, "aside": lambda _: None, "stop": self._stop}
+        options = {"name": "test", "retention": retention, "stop": self._stop}
         self._steps = list(steps)
         for _ in range(1 + _RESTARTS):
             self.relay.is_cut_off = False
@@ -79,6 +79,7 @@ class Trial:
         checks.check_rows(self.database)
         if self._program.style == FOLLOW:
             checks.check_counts(self.database)
+            checks.check_asides(self.database)
             assert self._checked_commits, "the relay has recognised no commit"
 
     @contextmanager

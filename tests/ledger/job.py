@@ -1,0 +1,44 @@
+"""A collector process of either version. Its argument is a JSON object with the arguments of ``collect``."""
+
+import json
+import os
+import sys
+from functools import partial
+from pathlib import Path
+from unittest.mock import patch
+
+import flocktime.stream as fs
+from tests.ledger.events import query
+
+QUERY = query(fs.Tumbling(5), early=fs.Count(2))
+
+
+def write_aside(path, aside):
+    with Path(path).open("a") as file:
+        print(json.dumps([ascii(aside.record), aside.reason]), file=file)
+
+
+def collect(database, source, journal):
+    """Follow until SIGTERM. If ``journal`` is a path, append the asides to that file, as users of 0.14.0 had to."""
+    options = {"aside": partial(write_aside, journal)} if journal else {}
+    if "topic" in source:
+        from flocktime.stream.kafka import results
+
+        panes = results(QUERY, source["config"], source["topic"], **options)
+    else:
+        from flocktime.stream.redis import results
+        from tests.redis_streams.server import connect
+
+        client = connect(source["url"], client_name=str(os.getpid()))
+        panes = results(QUERY, client, "events", name="ledger", retention=None, **options)
+    fs.Table(database, "results").follow(panes)
+
+
+if __name__ == "__main__":
+    # Shorter times let a short test contain several takeovers and checkpoints.
+    with (
+        patch("flocktime.stream.redis._lease.LEASE_S", 2.0),
+        patch("flocktime.stream.redis._checkpoints.SAVE_EVERY_S", 0.7),
+        patch("flocktime.stream._table.progress.HEARTBEAT_S", 0.3),
+    ):
+        collect(**json.loads(sys.argv[1]))
