@@ -103,3 +103,19 @@ def test_a_loop_passes_a_tombstone_and_a_record_that_it_has_committed(cluster, c
     [(_, [first, *_]), *_] = cluster.results(CENTS)
     assert first.value == {"n": 1}
     assert "position 1, KeyError" in caplog.text
+
+
+@pytest.mark.parametrize("is_changed", [True, False])
+def test_a_session_that_a_replay_shortens_gets_its_row(cluster, collector, is_changed):
+    """Only the record that the new query rejects had kept the session open. An unchanged query stores no row again."""
+    sessions = STREAM.window(fs.Session(10), by="user")
+    query = sessions.agg(n=fs.sum("cents"))
+    cluster.send(0, user="a", cents=1)
+    cluster.send(9, user="a")
+    cluster.send(9, user="b", cents=2)
+    cluster.send(15, user="b", cents=2)
+    collector.run(sessions.agg(n=fs.count()) if is_changed else query)
+    collector.sql("DELETE FROM results")
+    collector.run(query)
+    closed = collector.sql("SELECT key FROM results WHERE kind = 'on-time'")
+    assert (closed, kept(collector)) == ([("a",)] if is_changed else [], [("1", "bad")])

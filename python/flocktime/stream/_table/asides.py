@@ -54,6 +54,7 @@ INSERT: Final = f"""INSERT INTO flocktime_asides ({_COLUMNS})
     ON CONFLICT (table_name, id) DO NOTHING"""
 DELETE_PIECE: Final = """DELETE FROM flocktime_asides
     WHERE table_name = :name AND batch = :batch AND number >= :first AND number < :after AND handled_at IS NULL"""
+SELECT_ONE: Final = "SELECT 1 FROM flocktime_asides WHERE table_name = :name AND id = :id"
 SELECT_SAMPLE: Final = """SELECT count(*), coalesce(sum(size), 0), max(id)
     FROM (SELECT id, size FROM flocktime_asides WHERE table_name = :name ORDER BY id LIMIT :rows) AS sample"""
 #: These statements change nothing, but fail if a privilege or a column is missing.
@@ -158,6 +159,10 @@ class Kept:
         if positions := [row["position"] for row in self._rows if row["position"] is not None]:
             batch = batch._replace(first=batch.first or positions[0], last=positions[-1])
         return pieces, batch._replace(size=batch.size + len(self._rows))
+
+    def last_id(self) -> str:
+        """Return the id of the aside that was added last."""
+        return str(self._rows[-1]["id"])
 
     def clear(self) -> None:
         self._rows = []

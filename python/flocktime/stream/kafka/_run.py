@@ -22,7 +22,7 @@ from flocktime.stream.kafka._handover import Handover
 from flocktime.stream.kafka._idle import Idle, IdleWindows
 from flocktime.stream.kafka._limits import Limits
 from flocktime.stream.kafka._marks import Mark, Marks
-from flocktime.stream.kafka._outcomes import Replayed
+from flocktime.stream.kafka._outcomes import REPLAYED_INDEX, Replayed
 from flocktime.stream.kafka._output import CommitPoint, Item, Output
 from flocktime.stream.kafka._start import Start
 from flocktime.stream.kafka._timing import NO_TIME
@@ -40,6 +40,7 @@ class PartitionRun:
         position, end, ready, epoch, is_whole: As in the public ``Partition``.
         silent_from: The monotonic time, in seconds, from which the partition is considered idle.
         emits_replayed: Whether the bad records of the replay are emitted, as ``Replayed``.
+        emits_shortened_sessions: Whether the sessions that close after such a record are emitted, with ``REPLAYED_INDEX``.
         feed: Decodes the messages, adds their records to the windows, and counts the records that were dropped.
     """
 
@@ -56,6 +57,8 @@ class PartitionRun:
         self.silent_from = math.inf
         self.is_whole = start.is_whole
         self.emits_replayed = False
+        self.emits_shortened_sessions = False
+        self._has_replayed_bad_record = False
         self.feed = MessageFeed(query, decode, records, limits)
         #: The metadata of the latest ordinary commit. ``CommitGuard`` makes later commits repeat it while the query seems wrong.
         self._last_metadata = start.metadata
@@ -247,6 +250,7 @@ class PartitionRun:
                 if is_new or is_handed_over:
                     found.append(outcome if outcome.position is None else outcome._replace(position=position - 1))
                 elif self.emits_replayed and is_bad_record(outcome):
+                    self._has_replayed_bad_record = True
                     found.append(Replayed(*outcome._replace(position=position - 1)))
             elif self._gap.affects(outcome):
                 if is_new or is_handed_over:
@@ -256,6 +260,8 @@ class PartitionRun:
             elif are_panes_new:
                 # Copy the pane with a new ``index`` and ``replaces``. ``new_tuple`` is much faster than ``_replace``.
                 found.append(new_tuple(Pane, (*outcome[:6], position, self._idle.replaced_by(outcome))))
+            elif self._may_be_unemitted(outcome):
+                found.append(outcome._replace(index=REPLAYED_INDEX))
         return found
 
     def _note_aside(self, aside: Aside, offset: int) -> None:
@@ -270,6 +276,10 @@ class PartitionRun:
         return new_tuple(CommitPoint, (position, feed.clock, feed.message, self._marks.needed_ms))
 
     # ``SessionRun`` overrides the following methods, and ``metadata``.
+
+    def _may_be_unemitted(self, _pane: Pane) -> bool:
+        """Whether the previous collector may not have emitted this pane of the replay."""
+        return False
 
     def _new_marks(self, _query: Query) -> Marks:
         return Marks(self.feed.timing, self.position)

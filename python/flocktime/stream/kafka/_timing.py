@@ -42,6 +42,7 @@ class Timing:
         lead_ms: ``max_lead``, which is how far a record's time may be after the log clock.
         wait_ms: The sum of ``max_delay`` and ``lateness``, which is how long a window accepts records after its end.
         moment: Converts a timestamp to a moment.
+        has_sessions: Whether the windows are sessions.
     """
 
     def __init__(self, query: Query, engine: Engine) -> None:
@@ -51,6 +52,7 @@ class Timing:
         self.lead_ms = math.ceil(1000 * cast("float", stream.max_lead))
         self.wait_ms = margin_ms - self.lead_ms
         self.moment = moment_converter(stream.unit)
+        self.has_sessions = isinstance(query.windowed.window, Session)
         self._convertible_ms = _DATES_MS if stream.unit is None else None
         if isinstance(getattr(query.windowed.window, "size", None), str):
             self._convertible_ms = _CALENDAR_MS
