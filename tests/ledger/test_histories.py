@@ -3,6 +3,8 @@
 With ``--campaign``, each source gets 330 histories, and the test prints their figures.
 """
 
+# pytest: slow
+
 from collections import Counter
 
 import pytest

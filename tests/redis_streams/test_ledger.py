@@ -1,7 +1,5 @@
 """The ledger of ``tests/ledger`` on Redis and PostgreSQL."""
 
-# pytest: slow
-
 import pytest
 
 from tests.ledger.deployment import Deployment, survive_accidents
