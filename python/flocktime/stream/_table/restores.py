@@ -33,7 +33,7 @@ def is_incomplete(database: Database, origin: Origin, progress: Progress) -> boo
     if not is_replaced or origin.progress_id != details.progress_oid:
         return False
     select = _SELECT_IS_COMPLETE.replace("{end}", database.ROUNDED_END)
-    for row in progress.latest_rows:
+    for row in progress.stored_rows:
         values = {"partition": progress.partition, **row._asdict()}
         [(is_complete,)] = database.execute([(select, values)])
         if not is_complete:
@@ -48,7 +48,7 @@ def refusal(name: str, origin: Origin, progress: Progress) -> DamagedState:
     renamed = f"""replace(position, '"{LATEST_ROWS}"', '"deleted_rows"')"""
     return DamagedState(
         f"the table {name} was replaced without its checkpoint, and lacks the latest rows of partition {progress.partition}, "
-        f"up to the window that ends at {progress.latest_rows[-1].end}. Stop its collectors. If the table is from a backup, "
+        f"up to the window that ends at {progress.stored_rows[-1].end}. Stop its collectors. If the table is from a backup, "
         "restore its rows in flocktime_progress and flocktime_checkpoints from the same backup.\n"
         "Otherwise, you can discard both. The query then computes the rows again from the first event. If that event was "
         "deleted, RecordsDeleted says how to start at the oldest retained event, which omits all windows that began earlier, "
