@@ -32,7 +32,7 @@ WRITTEN = "on_redis", "on_kafka", "own", "batch"
 #: The tables of ``follow_both``.
 FOLLOWED = "on_redis", "on_kafka", "flocktime_progress", "flocktime_checkpoints"
 #: The JSON keys that were added since the latest recording. The previous release ignores them.
-ADDED_KEYS = "open_batch", "old_rows_from_ms", "old_rows_until_ms", "progress_oid", "latest_rows"
+ADDED_KEYS = "columns", "rewind", "open_batch", "old_rows_from_ms", "old_rows_until_ms", "progress_oid", "latest_rows"
 
 
 def load(database, folder):
