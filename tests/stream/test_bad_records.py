@@ -159,6 +159,14 @@ def test_a_row_with_any_content_is_bad(row):
         list(BATCH.run([SALES[0], row]))
 
 
+@pytest.mark.parametrize("query", [BATCH, SORTED], ids=["batch", "arrivals"])
+@pytest.mark.parametrize(("record", "remedy"), [(None, "must be dicts, not NoneType"), ({}, "has no fields")])
+def test_a_record_without_fields_raises(query, record, remedy):
+    """A parser may return ``None`` for a line that it cannot read. Only Kafka has tombstones."""
+    with pytest.raises(ValueError, match=f"position 1.*{remedy}"):
+        list(query.run([SALES[0], record]))
+
+
 def test_an_empty_event_of_a_buffer_is_bad():
     """A producer has sent it, so it must be counted or reported."""
     with EventBuffer(10, clock=Clock()) as buffer:

@@ -119,3 +119,24 @@ def test_a_session_that_a_replay_shortens_gets_its_row(cluster, collector, is_ch
     collector.run(query)
     closed = collector.sql("SELECT key FROM results WHERE kind = 'on-time'")
     assert (closed, kept(collector)) == ([("a",)] if is_changed else [], [("1", "bad")])
+
+
+def payload(value):
+    return json.loads(value).get("payload")
+
+
+def test_follow_stores_a_message_that_decodes_to_none(cluster, collector):
+    """A renamed envelope is no tombstone, so the row contains the message's value."""
+    cluster.send(0, payload={"at": START_MS, "cents": 1})
+    send_raw(cluster, 1, b'{"data": {"cents": 2}}')
+    collector.run(CENTS, decode=payload)
+    [(position, record)] = kept(collector, "position, record")
+    assert (position, json.loads(record)) == ("1", '{"data": {"cents": 2}}')
+
+
+def test_a_loop_raises_for_a_message_that_decodes_to_none(cluster):
+    """Only a message without a value is a tombstone."""
+    cluster.send(0, payload={"at": START_MS, "cents": 1})
+    cluster.send(1, data={"cents": 2})
+    with pytest.raises(ValueError, match=r"a record is bad .*position 1"):
+        list(cluster.results(CENTS, decode=payload))
