@@ -178,6 +178,19 @@ def test_asides_stay_if_redis_has_lost_their_entries(client, database, follow, f
     assert kept(database) == [(first,), (last,)]
 
 
+def test_asides_stay_if_an_earlier_entry_was_deleted(client, database, follow, follow_until_killed):
+    """The restart cannot reach their entries, and the producer's ``MAXLEN`` deletes those entries next."""
+    send(client, 0, cents=1)
+    follow(query=CENTS)
+    send(client, 1, cents=1)
+    bad = send(client, 2, amount=1)
+    follow_until_killed()
+    client.xtrim("events", 1, approximate=False)
+    with pytest.raises(RecordsDeleted):
+        follow(query=CENTS)
+    assert kept(database) == [(bad,)]
+
+
 @only_sqlite
 def test_asides_stay_after_a_collector_that_stores_none(client, database, follow, follow_until_killed):
     """That collector has passed their entries, so no later restart reads them again."""
