@@ -35,4 +35,5 @@ STEPS: list[Step] = [
         "LivePage(flock, feed)",
         "LivePage(flock, feed, private_only=True)",
     ),
+    Step("Expect exact totals", "docs/guide/pipeline-queries.md", "19990.000000000135", "19990.0"),
 ]
