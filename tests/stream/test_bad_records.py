@@ -146,10 +146,10 @@ def test_empty_rows_are_no_records(reader, has_filter, caplog):
     assert not caplog.messages
 
 
-def test_a_file_of_empty_rows_has_no_results(caplog):
-    """No warning blames a filter that does not exist."""
-    assert list(BATCH.run([{"at": "", "cents": ""}])) == []
-    assert not caplog.messages
+def test_an_input_of_only_empty_rows_is_refused():
+    """A program that reads renamed columns with ``get`` makes such rows, and would replace its table with nothing."""
+    with pytest.raises(ValueError, match="every cell of all 2 rows is empty"):
+        list(BATCH.run({"at": row.get("time"), "cents": row.get("amount")} for row in SALES[:1] * 2))
 
 
 @pytest.mark.parametrize("row", [{"at": "", "cents": "0"}, {"at": None, "cents": 0}, {"at": "", None: ["x"]}, {}])
