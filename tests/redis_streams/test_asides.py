@@ -386,6 +386,22 @@ def test_a_loop_raises_for_an_undecodable_entry(client, source):
         list(source())
 
 
+def test_a_loop_raises_for_an_entry_that_decodes_to_none(client, source):
+    """That happens if ``decode`` looks up a renamed field with ``get``. Redis has no tombstones."""
+    bad = send(client, 0, cents=1)
+    with pytest.raises(ValueError, match=f"position {bad}"):
+        list(source(query=CENTS, decode=lambda fields: fields.get("renamed")))
+
+
+@only_sqlite
+def test_the_fields_of_an_entry_that_decodes_to_none_are_stored(client, database, follow):
+    """A record of ``null`` could not be billed."""
+    send(client, 0, cents=1)
+    client.xadd("events", {"renamed": "7"}, id=f"{FUTURE + 1000}-0")
+    follow(query=CENTS, decode=lambda fields: json.loads(fields.get("json", "null")))
+    assert kept(database, "reason, record") == [("bad", '{"renamed": "7"}')]
+
+
 def test_a_loop_passes_late_events_and_failed_results(client, source):
     """Neither is a record that the query cannot read."""
     send(client, 0, cents=1)

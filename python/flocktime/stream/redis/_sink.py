@@ -12,7 +12,7 @@ from flocktime.stream._engine.asides import refuse_if_bad
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
-from flocktime.stream.redis._entries import Batch, Entry, with_id
+from flocktime.stream.redis._entries import Batch, Entry, with_id, with_record
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._resent import refuse_if_withheld
 from flocktime.stream.redis._steps import Steps
@@ -87,7 +87,7 @@ class CallerSink:
         """Raise for a bad or withheld record now. At its delivery, a checkpoint could already have passed its entry."""
         for outcome in engine.windows.outcomes:
             if isinstance(outcome, Aside) and (entry := entry_of(outcome)):
-                refuse_if_bad(with_id(outcome, entry))
+                refuse_if_bad(with_id(with_record(outcome, entry), entry))
                 refuse_if_withheld(outcome, entry)
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
