@@ -408,3 +408,15 @@ def test_a_loop_passes_late_events_and_failed_results(client, source):
     send(client, 100, cents=1, at=FUTURE)
     query = MINUTES.agg(spread=fs.apply(statistics.stdev, "cents"))
     assert [pane.value for pane in source(query)] == [{"spread": None}]
+
+
+def test_an_omitted_window_gets_a_row_without_a_record(client, database, follow):
+    """The query begins on a trimmed stream, so its first window may lack events."""
+    send(client, 0, 4, cents=1)
+    send(client, 120, cents=1)
+    send(client, 240, cents=1)
+    client.xtrim("events", 4, approximate=False)
+    follow(query=CENTS)
+    [(record, windows, error)] = kept(database, "record, windows, error")
+    assert (record, json.loads(windows)) == (None, [[str(FUTURE), str(FUTURE + 60_000)]])
+    assert "Redis has deleted entries that the window of 'a' may need" in error

@@ -86,6 +86,19 @@ def test_a_merged_session_replaces_the_rows_of_its_parts(client, database, follo
     assert totals(database) == [30, 1]
 
 
+def test_a_session_that_now_starts_earlier_replaces_its_old_row(client, database, follow):
+    """The old query has left out the session's first event."""
+    fill(client, 1, start=FUTURE, key="a", is_first=True)
+    fill(client, 2, start=FUTURE + 5000, key="a", is_first=False)
+    fill(client, 1, start=FUTURE + 600_000, key="b", is_first=False)
+    later = fs.Stream().filter(lambda event: not event["is_first"])
+    follow(query=later.window(fs.Session(10), by="key").agg(n=fs.count()))
+    delete_progress(database)
+    client.delete(CHECKPOINT)
+    follow(query=fs.Stream().window(fs.Session(10), by="key").agg(n=fs.count()))
+    assert totals(database) == [3]
+
+
 @only_sqlite
 def test_an_open_window_gets_the_revision_of_its_new_pane(client, database, follow):
     """So a collector that compares only revisions, as 0.14.0 does, can continue the table."""
