@@ -337,17 +337,17 @@ def test_a_missing_privilege_is_found_at_the_start(client, database, follow, pri
 @only_postgresql
 def test_the_new_table_gets_the_grants_of_the_checkpoints(database, follow, caplog):
     """A dashboard that may not read the checkpoints stays locked out, and the warning names the role that still reads."""
-    for role in "dashboard", "backup":
+    for role in "charts", "backup":
         with suppress(psycopg.errors.DuplicateObject):
             database.sql(f"CREATE ROLE {role}")
-    database.sql("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO dashboard, backup")
+    database.sql("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO charts, backup")
     follow(0, aside=id)
-    assert "flocktime_asides: backup, dashboard." in caplog.text
-    database.sql("REVOKE ALL ON flocktime_checkpoints FROM dashboard")
+    assert "flocktime_asides: backup, charts." in caplog.text
+    database.sql("REVOKE ALL ON flocktime_checkpoints FROM charts")
     caplog.clear()
     follow(1)
     follow(2)
-    for role, may_read in ("dashboard", False), ("backup", True):
+    for role, may_read in ("charts", False), ("backup", True):
         assert database.sql(f"SELECT has_table_privilege('{role}', 'flocktime_asides', 'SELECT')") == [(may_read,)]
     assert caplog.text.count("read-only roles") == caplog.text.count("flocktime_asides: backup.") == 1
 
