@@ -319,7 +319,7 @@ class EndsWithInvalidMessage(kafka_job.Broker):
 def test_the_clock_in_a_kafka_commit() -> None:
     """The log clock has the place in the metadata at which the previous release reads it."""
     broker = EndsWithInvalidMessage(end=6)
-    with kafka_job.running(broker) as results, suppress(kafka_job.Drained):
+    with kafka_job.running(broker, aside=id) as results, suppress(kafka_job.Drained):
         list(results)
     assert broker.commit["offset"] == 6
     assert broker.commit["metadata"].split()[3:6] == ["1772366500000", "0", "-1"]
