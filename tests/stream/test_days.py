@@ -147,4 +147,4 @@ def test_zones_and_keys_as_people_write_them() -> None:
     with pytest.raises(ValueError, match="use a name such as 'Europe/Berlin'$"):
         fs.Tumbling("day", zone="Berlin")
     with pytest.raises(TypeError, match="For several columns, use lambda"):
-        fs.Stream(time="at").window(fs.Tumbling(60), by=["shop", "day"])  # type: ignore[arg-type]
+        fs.distinct(["shop", "day"])  # type: ignore[arg-type]

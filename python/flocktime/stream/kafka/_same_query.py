@@ -12,7 +12,7 @@ from flocktime.stream._table.outline import Outline
 from flocktime.stream._table.progress import Progress
 from flocktime.stream._table.store import CHANGED_QUERY
 from flocktime.stream._table.survey import Survey
-from flocktime.stream.columns import Column
+from flocktime.stream.columns import KeyColumns
 
 
 class SameQuery:
@@ -60,8 +60,10 @@ def _settings(outline: Outline | None, columns: object) -> dict[str, object]:
     return settings
 
 
-def _stored(column: Column | None) -> str | bool | None:
-    """``True`` stands for a function."""
+def _stored(column: KeyColumns | None) -> str | list[str] | bool | None:
+    """Return a column as it is read back from JSON. ``True`` stands for a function."""
+    if isinstance(column, tuple):
+        return list(column)
     return True if callable(column) else column
 
 
