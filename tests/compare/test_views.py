@@ -1,5 +1,7 @@
 """The SQL that ``compare`` prints, for a first and a second change."""
 
+import re
+
 import pytest
 
 from tests.compare.topic import at, counts
@@ -44,6 +46,11 @@ def test_a_view_does_not_lose_a_table_that_was_left_out(topic):
         "SELECT * FROM old WHERE kind = 'on-time'",
         "SELECT key, count(*) AS rows FROM old GROUP BY key",
         "SELECT DISTINCT key FROM old",
+        "SELECT key, 1 FROM old",
+        "SELECT o.key FROM (SELECT 1) AS one, old AS o",
+        "SELECT o.key FROM flocktime_progress AS p JOIN flocktime_checkpoints AS c ON p.partition = 0, old AS o",
+        "SELECT (SELECT count(*) FROM old) AS total",
+        "WITH recent AS (SELECT * FROM old) SELECT key FROM recent",
         "SELECT old.key FROM flocktime_progress AS p, old WHERE p.partition = old.partition",
         "SELECT * FROM old WHERE window_end > '2026-03-01 12:01:00.000000+00:00'",
     ],
@@ -53,7 +60,7 @@ def test_other_views_are_named_but_not_rewritten(topic, query):
     topic.change_query()
     topic.database.sql(f"CREATE VIEW report AS {query}")
     found = topic.compare(300)
-    assert found["sql"].startswith('CREATE VIEW "new_view"')
+    assert re.match(r'CREATE VIEW ("public"\.)?"new_view"', found["sql"])
     assert any("'report' reads old" in each for each in found["warnings"])
 
 
@@ -110,14 +117,12 @@ def test_sqlite_finds_each_spelling_of_a_table(topic, written):
         # SQLite compares this time as text, and ignores its offset.
         ("sqlite", "report", "2026-03-01 12:05:00+02:00", "UNION ALL"),
         ("sqlite", "report", "2026-03-01 12:05:00.000000+00:00", "UNION"),
-        pytest.param(
-            "postgresql", "dashboards.report", "2026-03-01 12:05:00Z", "UNION ALL", marks=pytest.mark.processes
-        ),
+        pytest.param("postgresql", "dashboards.report", "2026-03-01 12:05:00Z", "UNION", marks=pytest.mark.processes),
     ],
     indirect=["database"],
 )
 def test_no_view_is_printed_that_lacks_an_earlier_table(topic, view, cut, union):
-    """The existing view cannot be rewritten, because of its time, its schema, or its removal of duplicates."""
+    """The existing view cannot be rewritten, because of its time or its removal of duplicates."""
     topic.change_query()
     topic.follow("third")
     query = f"SELECT * FROM old WHERE window_end <= '{cut}' {union} SELECT * FROM new WHERE window_end > '{cut}'"
@@ -127,3 +132,55 @@ def test_no_view_is_printed_that_lacks_an_earlier_table(topic, view, cut, union)
     found = topic.compare(480, ("new", "third"))
     assert found["sql"].startswith("-- ")
     assert any(f"{view!r} reads new" in each for each in found["warnings"])
+
+
+def test_a_view_on_both_tables_without_a_cut_is_named(topic):
+    """The order of its tables does not show that it has switched."""
+    topic.change_query()
+    topic.database.sql("CREATE VIEW report AS SELECT * FROM old UNION ALL SELECT * FROM new")
+    assert any("'report' reads old and new" in each for each in topic.compare(300)["warnings"])
+
+
+def test_a_view_on_a_view_follows_the_switch(topic):
+    """It needs no change, so it causes no warning."""
+    topic.change_query()
+    topic.database.sql("CREATE VIEW calls AS SELECT * FROM old")
+    topic.database.sql("CREATE VIEW report AS SELECT key FROM calls WHERE kind <> 'early'")
+    assert "report" not in str(topic.compare(300))
+    topic.switch(300)
+    assert topic.rows_by_user("report") == {"ann": 9, "bot": 5}
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+@pytest.mark.parametrize("selected", ["*", "KEY, Window_End, Old.VALUE"])
+def test_sqlite_ignores_the_case_of_columns(topic, selected):
+    """Both the view and the table can have capitals. The view's columns keep their names."""
+    topic.change_query()
+    topic.database.sql("ALTER TABLE old RENAME COLUMN window_end TO WINDOW_END")
+    topic.database.sql(f"CREATE VIEW report AS SELECT {selected} FROM OLD")
+    names = "SELECT name FROM pragma_table_info('report')"
+    before = topic.database.sql(names)
+    topic.switch(300)
+    assert topic.rows_by_user("report") == {"ann": 9, "bot": 5}
+    assert topic.database.sql(names) == before
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_name_in_a_comment_does_not_prevent_the_switch(topic):
+    """The view contains the old table's name, but only reads another table."""
+    topic.change_query()
+    topic.database.sql("CREATE VIEW preview AS SELECT * /* not from old */ FROM new")
+    found = topic.compare(300)
+    assert found["problem"] is None
+    assert "preview" not in str(found)
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_view_keeps_its_triggers(topic):
+    """``DROP VIEW`` would remove them."""
+    topic.change_query()
+    topic.database.sql("CREATE VIEW report AS SELECT * FROM old")
+    topic.database.sql("CREATE TRIGGER keep INSTEAD OF DELETE ON REPORT BEGIN SELECT 1; END")
+    found = topic.compare(300)
+    assert "report" not in found["sql"]
+    assert any("'report' reads old, and has triggers" in each for each in found["warnings"])

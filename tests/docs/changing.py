@@ -193,7 +193,7 @@ def follow_the_guide(database, *, send, adapt, trim, retire, **variables):
         run_script(database, sql)
         if database.kind == "postgresql":
             assert_shown("UNION ALL", sql)
-            run_script(database, source(PAGE, "CREATE OR REPLACE VIEW calls"))
+            run_script(database, source(PAGE, "CREATE OR REPLACE VIEW public.calls"))
             assert "calls_2" not in database.sql("SELECT pg_get_viewdef('calls')")[0][0]
             run_script(database, sql)
 

@@ -29,8 +29,8 @@ class Dialect(NamedTuple):
 
     #: Returns the name of each column of the table ``{name}``, and whether its type is numeric.
     select_columns: str
-    #: Returns the name and the definition of each view, and whether replacing the view keeps its other properties.
-    select_views: str
+    #: Returns the schema of the table ``{name}``, or no row if statements need no schema.
+    select_schema: str
     #: Replaces the view ``{name}`` with ``{query}``, so that a reader sees either definition.
     replace_view: str
     #: Whether ``{0}`` and ``{1}`` are equal JSON values.
@@ -44,20 +44,17 @@ class Dialect(NamedTuple):
 POSTGRESQL: Final = Dialect(
     select_columns="""SELECT attname, atttypid = 'numeric'::regtype FROM pg_attribute
         WHERE attrelid = to_regclass('"{name}"') AND attnum > 0 AND NOT attisdropped ORDER BY attnum""",
-    # ``CREATE OR REPLACE`` would remove options such as ``security_invoker``.
-    # A view outside the search path is reported with its schema, but not replaced.
-    select_views="""SELECT CASE WHEN pg_table_is_visible(oid) THEN relname::text ELSE oid::regclass::text END,
-            pg_get_viewdef(oid), relkind = 'v' AND reloptions IS NULL AND pg_table_is_visible(oid) FROM pg_class
-        WHERE relkind IN ('v', 'm') AND relnamespace NOT IN ('pg_catalog'::regnamespace, 'information_schema'::regnamespace)
-        ORDER BY 1""",
+    select_schema="""SELECT nspname FROM pg_namespace
+        WHERE oid = (SELECT relnamespace FROM pg_class WHERE oid = '"{name}"'::regclass)""",
     replace_view="CREATE OR REPLACE VIEW {name} AS\n{query};",
     are_equal="{0} = {1}",
     seconds="ceil(date_part('epoch', {0}))",
     quotient="ceil({0} / {1})",
 )
 SQLITE: Final = Dialect(
-    select_columns="SELECT name, lower(type) = 'numeric' FROM pragma_table_info('{name}')",
-    select_views="SELECT name, sql, TRUE FROM sqlite_master WHERE type = 'view' ORDER BY 1",
+    # SQLite ignores the case of names.
+    select_columns="SELECT lower(name), lower(type) = 'numeric' FROM pragma_table_info('{name}')",
+    select_schema="SELECT NULL WHERE FALSE",
     replace_view="BEGIN IMMEDIATE;\nDROP VIEW {name};\nCREATE VIEW {name} AS\n{query};\nCOMMIT;",
     are_equal="CASE WHEN {0} = {1} THEN TRUE ELSE equal_json({0}, {1}) END",
     # SQLite's functions keep only milliseconds, so the fraction is read from the text.

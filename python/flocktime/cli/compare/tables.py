@@ -41,7 +41,7 @@ class ResultTable:
     """A table that ``follow`` has written. The constructor raises ``CommandError`` for any other table.
 
     Attributes:
-        sql: The quoted name.
+        sql: The quoted name, with its schema on PostgreSQL, so that it does not depend on the search path.
         has_numbers: Whether the bounds of the windows are numbers instead of dates.
         records, bad: The totals of all partitions.
         outline: The query, or ``None`` unless all partitions have stored the same outline.
@@ -49,12 +49,13 @@ class ResultTable:
 
     def __init__(self, snapshot: Snapshot, name: str) -> None:
         self.name = name
-        self.sql = f'"{name}"'
         is_numeric: dict[str, bool] = dict(snapshot.select(snapshot.dialect.select_columns.format(name=name)))
         if not is_numeric:
             raise CommandError(f"there is no table {name}. Check the name and the database, or start its collector")
         if missing := [column for column in COLUMNS if column not in is_numeric]:
             raise CommandError(f"{name} is no result table, because it lacks the columns {', '.join(missing)}")
+        self._schema = [schema for (schema,) in snapshot.select(snapshot.dialect.select_schema.format(name=name))]
+        self.sql = self.in_same_schema(name)
         self.columns = list(is_numeric)
         self.has_numbers = bool(is_numeric["window_end"])
         self.partitions: dict[int, Partition] = {}
@@ -63,6 +64,10 @@ class ResultTable:
         self._read_progress(snapshot)
         outlines = {Outline.parse(each.details.query) for each in self.partitions.values()}
         self.outline = outlines.pop() if len(outlines) == 1 else None
+
+    def in_same_schema(self, name: str) -> str:
+        """Return the quoted name of a table or a view in this table's schema."""
+        return quoted(*self._schema, name)
 
     def _read_progress(self, snapshot: Snapshot) -> None:
         rows = []
@@ -84,3 +89,8 @@ class ResultTable:
             )
             self.records += records
             self.bad += bad
+
+
+def quoted(*parts: str) -> str:
+    """Return a name for SQL, such as ``"public"."calls"`` for a schema and a table."""
+    return ".".join('"' + part.replace('"', '""') + '"' for part in parts)

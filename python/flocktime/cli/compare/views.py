@@ -7,22 +7,22 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from flocktime._common.errors import short_repr
+from flocktime.cli._shared.console import escaped
+from flocktime.cli.compare._catalogue import StoredView, views_on
 from flocktime.cli.compare.moments import literal, text_of, time_of
 from flocktime.cli.compare.snapshot import Snapshot
 from flocktime.cli.compare.switch import Limit, Unsafe
-from flocktime.cli.compare.tables import COLUMNS, ResultTable
+from flocktime.cli.compare.tables import COLUMNS, ResultTable, quoted
 
 #: The head of a definition in SQLite, and what PostgreSQL adds to a definition, apart from the qualifiers of columns.
 _NOISE: Final = re.compile(
     r"^CREATE\s+VIEW\s+[^(]*?\sAS\b|::(timestamp with time zone|bigint|numeric)|[();]", re.IGNORECASE
 )
-#: A string, which stays, or what SQLite keeps of the typed text: comments, the quotes of names, and the schema ``main``.
-_SPELLING: Final = re.compile(r"""('[^']*')|--[^\n]*|/\*.*?\*/|["`\[\]]|\bmain\b["`\]]?\.""", re.DOTALL)
 #: SQLite compares dates as text, so a bound with another offset than UTC does not mean what it says.
 _TIME: Final = r"('[\d-]+(?: [\d:.]+(?:\+00|\+00:00)?)?'|[\d.]+)"
 #: A branch that only selects columns from one table, within a period.
 _PLAIN: Final = re.compile(
-    rf"SELECT (\*|\w+(?: ?, ?\w+)*) FROM \w+( WHERE window_end ?> ?{_TIME})?( (WHERE|AND) window_end ?<= ?{_TIME})?",
+    rf"SELECT (\*|\w+(?: ?, ?\w+)*) FROM [\w.]+( WHERE window_end ?> ?{_TIME})?( (WHERE|AND) window_end ?<= ?{_TIME})?",
     re.IGNORECASE,
 )
 
@@ -36,7 +36,7 @@ class Branch(NamedTuple):
 
 
 class View(NamedTuple):
-    name: str
+    stored: StoredView
     branches: list[Branch]
     #: The selected columns, or ``None`` if the view does more than select the same columns from its branches.
     columns: list[str] | None
@@ -51,11 +51,11 @@ class Views:
         self._new = new
         self._unit = unit
         self._views = []
-        for name, definition, is_replaceable in snapshot.select(snapshot.dialect.select_views):
-            query = " ".join(_NOISE.sub(" ", _SPELLING.sub(r"\1", definition or "")).split())
-            if re.search(rf"\b(FROM([\w ]+,)*|JOIN) ?\b{old.name}\b(?!\.)", query, re.IGNORECASE):
-                view = self._parse(name, query)
-                self._views.append(view if is_replaceable else view._replace(columns=None))
+        for stored in views_on(snapshot, old, new):
+            view = self._parse(stored)
+            # On SQLite, a plain view of another table can contain the old table's name, for example in a comment.
+            if view.columns is None or any(branch.table == old.name for branch in view.branches):
+                self._views.append(view)
 
     def current_cut(self) -> int | None:
         """Return the latest cut at which a view already switches from the old table to the new table."""
@@ -65,22 +65,30 @@ class Views:
     def limits(self) -> Iterator[Limit]:
         """Yield each earlier cut to the old table. A cut before it would make the view repeat windows. Raises ``Unsafe``."""
         for view in self._views:
+            if not view.branches:
+                continue
+            name = short_repr(view.stored.name)
             last = self._up_to_old(view)[-1]
             if last.table != self._old.name and view.columns is not None:
                 raise Unsafe(
-                    f"the view {short_repr(view.name)} has already switched from {self._old.name} to {last.table}. "
+                    f"the view {name} has already switched from {self._old.name} to {last.table}. "
                     f"Compare that table with {self._new.name}, or let the view end with {self._old.name} again"
                 )
             if last.table == self._old.name and last.after is not None:
                 time = text_of(last.after)
-                yield Limit(last.after, f"the view {short_repr(view.name)} switches to {last.table} only at {time}")
+                yield Limit(last.after, f"the view {name} switches to {last.table} only at {time}")
 
     def warnings(self) -> Iterator[str]:
         for view in self._views:
+            name = short_repr(view.stored.name)
             if view.columns is None and not self._has_switched(view):
+                yield self._how_to_add_the_cut(view.stored)
+            if view.stored.refused_roles:
+                yield f"The view {name} {self._lacks_privilege(view.stored)}."
+            if view.stored.schema_grants and not self._has_switched(view):
                 yield (
-                    f"The view {short_repr(view.name)} reads {self._old.name}, and is too complex to be rewritten here. "
-                    "Add the cut to it yourself, and keep its other tables."
+                    f"The owner of the view {name} lacks privileges to replace it. Replace it as a superuser, or first run: "
+                    + " ".join(view.stored.schema_grants)
                 )
 
     def statements(self, cut: int) -> str:
@@ -89,25 +97,56 @@ class Views:
         for view in self._views:
             if view.columns is None:
                 continue
-            query = self._query(self._up_to_old(view), view.columns, cut)
-            statements.append(self._snapshot.dialect.replace_view.format(name=_quoted(view.name), query=query))
+            query = self._query(self._up_to_old(view), view.stored.tables, view.columns, cut)
+            if view.stored.refused_roles:
+                # PostgreSQL would accept the new definition, and then refuse each query. The ``GRANT`` is not part of the
+                # printed SQL, because another role must run it, and psql continues after an error.
+                raise Unsafe(f"the view {short_repr(view.stored.name)} {self._lacks_privilege(view.stored)}")
+            statements.append(self._snapshot.dialect.replace_view.format(name=view.stored.sql, query=query))
         if statements:
             return "\n".join(statements)
-        if any(len(view.branches) > 1 for view in self._views):
+        if any(self._has_earlier_tables(view) for view in self._views):
             # A new view would lack the earlier tables of that complex view.
             time = literal(cut, self._unit)
-            return f"-- Take {self._old.sql} WHERE window_end <= {time}, and {self._new.sql} WHERE window_end > {time}."
-        query = self._query([Branch(self._old.name)], ["*"], cut)
-        return f'CREATE VIEW "{self._new.name}_view" AS\n{query};'
+            return escaped(
+                f"-- Take {self._old.sql} WHERE window_end <= {time}, and {self._new.sql} WHERE window_end > {time}."
+            )
+        query = self._query([Branch(self._old.name)], {self._old.name: self._old.sql}, ["*"], cut)
+        name = self._new.in_same_schema(f"{self._new.name}_view")
+        return f"CREATE VIEW {name} AS\n{query};"
+
+    def _how_to_add_the_cut(self, view: StoredView) -> str:
+        start = f"The view {short_repr(view.name)} reads {self._old.name}"
+        if self._new.name in view.tables:
+            return f"{start} and {self._new.name}, but its cut cannot be read here. Check that it has the same cut."
+        obstacle = view.obstacle or "is too complex to be rewritten here"
+        return f"{start}, and {obstacle}. Add the cut to it yourself, and keep its other tables."
+
+    def _lacks_privilege(self, view: StoredView) -> str:
+        roles = ", ".join(view.refused_roles)
+        return (
+            f"reads its tables as {roles}, who may not read {self._new.name}, so its queries fail once it has the cut. "
+            f"As the table's owner, run GRANT SELECT ON {self._new.sql} TO {roles}; and compare again"
+        )
+
+    def _has_earlier_tables(self, view: View) -> bool:
+        if view.stored.definition is None:
+            return bool(view.stored.tables.keys() - {self._old.name, self._new.name})
+        return len(view.branches) > 1
 
     def _has_switched(self, view: View) -> bool:
-        return [branch.table for branch in view.branches[-2:]] == [self._old.name, self._new.name]
+        """Whether a view reads the old table only up to a cut, and the new table after that cut."""
+        tables = [branch.table for branch in view.branches]
+        if tables[-2:] != [self._old.name, self._new.name] or self._old.name in tables[:-2]:
+            return False
+        old, new = view.branches[-2:]
+        return old.until is not None and old.until == new.after
 
     def _up_to_old(self, view: View) -> list[Branch]:
         """Return a view's branches without the branch of the new table, so that a cut can be moved."""
         return view.branches[:-1] if self._has_switched(view) else view.branches
 
-    def _query(self, branches: list[Branch], columns: list[str], cut: int) -> str:
+    def _query(self, branches: list[Branch], tables: dict[str, str], columns: list[str], cut: int) -> str:
         if columns == ["*"]:
             columns = self._old.columns
         if not set(columns) <= set(self._new.columns):
@@ -115,20 +154,24 @@ class Views:
             raise Unsafe(f"{self._new.name} lacks the columns {missing} of {self._old.name}. Add them")
         # ``UNION ALL`` matches columns by position, and a migration may have created them in another order.
         is_usual = columns == self._old.columns == self._new.columns == COLUMNS
-        selected = "*" if is_usual and len(branches) == 1 else ", ".join(map(_quoted, columns))
+        selected = "*" if is_usual and len(branches) == 1 else ", ".join(map(quoted, columns))
         branches = [*branches[:-1], branches[-1]._replace(until=cut), Branch(self._new.name, after=cut)]
-        return "\nUNION ALL\n".join(self._select(selected, branch) for branch in branches)
+        tables = tables | {self._new.name: self._new.sql}
+        return "\nUNION ALL\n".join(self._select(selected, tables[branch.table], branch) for branch in branches)
 
-    def _select(self, selected: str, branch: Branch) -> str:
+    def _select(self, selected: str, table: str, branch: Branch) -> str:
         conditions = []
         if branch.after is not None:
             conditions.append(f"window_end > {literal(branch.after, self._unit)}")
         if branch.until is not None:
             conditions.append(f"window_end <= {literal(branch.until, self._unit)}")
         where = f" WHERE {' AND '.join(conditions)}" if conditions else ""
-        return f"SELECT {selected} FROM {_quoted(branch.table)}{where}"
+        return f"SELECT {selected} FROM {table}{where}"
 
-    def _parse(self, name: str, query: str) -> View:
+    def _parse(self, stored: StoredView) -> View:
+        if stored.definition is None:
+            return View(stored, [], None)
+        query = " ".join(_NOISE.sub(" ", stored.definition).split())
         branches = []
         selections: set[str | None] = set()
         for text in re.split(r" UNION (?:ALL )?", query, flags=re.IGNORECASE):
@@ -143,8 +186,14 @@ class Views:
             selections.add(plain[1].replace(" ", "") if plain else None)
         selection = selections.pop() if len(selections) == 1 else None
         if selection is None or not _is_chain(branches) or re.search(r" UNION (?!ALL )", query, re.IGNORECASE):
-            return View(name, branches, None)
-        return View(name, branches, selection.split(","))
+            return View(stored, branches, None)
+        columns = selection.split(",")
+        # Other words can look like names, such as ``NULL`` for a column, or ``ONLY`` for a table.
+        has_columns = columns == ["*"] or set(columns) <= set(self._old.columns)
+        has_tables = all(branch.table in stored.tables for branch in branches)
+        if stored.obstacle is not None or not has_columns or not has_tables:
+            return View(stored, branches, None)
+        return View(stored, branches, columns)
 
     def _bound(self, operator: str, text: str) -> int | None:
         if found := re.search(rf"\bwindow_end ?{operator} ?{_TIME}", text, re.IGNORECASE):
@@ -154,12 +203,13 @@ class Views:
 
 def _without_qualifiers(select: str) -> tuple[str, str]:
     """Return the first table of a ``SELECT``, and the statement without that table's alias and the qualifiers of its columns."""
-    found = re.search(r"\bFROM (\w+)(?: (?:AS )?(\w+)(?= WHERE |$))?", select, re.IGNORECASE)
+    found = re.search(r"\bFROM ([\w.]+)(?: (?:AS )?(\w+)(?= WHERE |$))?", select, re.IGNORECASE)
     if found is None:
         return "", select
     table, alias = found.groups()
-    select = select.replace(found[0], f"FROM {table}")
-    return table.lower(), re.sub(rf"\b{alias or table}\.", "", select)
+    qualifier = re.escape(alias or table.rpartition(".")[2])
+    before, after = (re.sub(rf"\b{qualifier}\.", "", part) for part in (select[: found.start()], select[found.end() :]))
+    return table, f"{before}FROM {table}{after}"
 
 
 def _is_chain(branches: list[Branch]) -> bool:
@@ -168,7 +218,3 @@ def _is_chain(branches: list[Branch]) -> bool:
     if None in cuts or branches[-1].until is not None:
         return False
     return [branch.after for branch in branches] == [None, *cuts]
-
-
-def _quoted(name: str) -> str:
-    return '"' + name.replace('"', '""') + '"'
