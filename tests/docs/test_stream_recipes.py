@@ -3,6 +3,8 @@
 # pytest: slow
 
 import math
+from datetime import UTC, datetime, timedelta
+from itertools import permutations
 
 import psycopg
 import pytest
@@ -39,6 +41,27 @@ def test_top_n_adds_up_the_partitions(store):
     assert ("spread",) not in db.execute("SELECT key FROM latency ORDER BY value -> 'n' DESC LIMIT 3").fetchall()
     top = db.execute(source(PAGE, "row_number")).fetchall()
     assert top == [(0, "spread", 12), (0, "a", 11), (0, "d", 10), (60, "a", 1)]
+
+
+def test_a_ranking_depends_neither_on_the_arrival_order_nor_on_restarts():
+    """Three drivers tie for the second place, and all rides have the same time."""
+    ranking = recipe(PAGE, "def top_two")["ranking"]
+    tips = [("cy", 5), ("ann", 5), ("bo", 4), ("bo", 3), ("dee", 5)]
+    for order in permutations(tips):
+        rides = [{"at": 1, "driver": driver, "tip": tip} for driver, tip in order]
+        run = ranking.start()
+        run.feed(rides[:2])
+        [pane] = ranking.start(state=run.save()).panes(rides[2:])
+        assert pane.value["top"] == [("bo", 7), ("ann", 5)], order
+
+
+def test_a_second_stage_in_sql_finds_the_peak_of_each_hour(store):
+    """The busiest minute is split between two partitions."""
+    noon = datetime(2026, 1, 1, 12, tzinfo=UTC)
+    minutes = [[0, 0, 1, 1, 1, 60], [0, 0]]
+    partitions = [[{"at": noon + timedelta(minutes=minute), "route": "a"} for minute in each] for each in minutes]
+    db = store("latency", fs.Stream(time="at").window(fs.Tumbling(60), by="route").agg(n=fs.count()), partitions)
+    assert db.execute(source(PAGE, "AS peak")).fetchall() == [("a", noon, 4), ("a", noon + timedelta(hours=1), 1)]
 
 
 def test_the_p95_covers_all_partitions(store, rng):
