@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import csv
+import json
 from collections import Counter
 from pathlib import Path
 from random import Random
@@ -103,6 +104,24 @@ def test_a_cluster_has_the_same_tables(cluster: Cluster, parallelism: int, rng: 
     """With 65 % late records, two TaskManagers have the results and the asides of a run in Python, three times."""
     for number in range(3):
         run(TUMBLING, a_log(rng), tmp_path / str(number), environment(cluster, parallelism))
+
+
+def test_each_name_in_by_is_a_column(rng: Random, tmp_path: Path) -> None:
+    """The second column of the key is a number, which is missing in some records."""
+    log = [record | {"value": rng.choice([1, 2, None])} for record in a_log(rng, 2_000)]
+    query = STREAM.window(fs.Sliding(3, every=1), by=("key", "value")).agg(n=fs.count())
+    on = environment(None, 1)
+    create(on, tmp_path, **{"csv.null-literal": ""})
+    on.execute_sql(
+        "CREATE TABLE counts (`key` STRING, `value` BIGINT, window_start BIGINT, n BIGINT) "
+        f"WITH ('connector' = 'filesystem', 'path' = '{tmp_path / 'counts'}', 'format' = 'json')"
+    )
+    write(log, tmp_path / "records" / "log.csv")
+    run_on_flink(query, on, results="counts")
+    lines = [line for file in (tmp_path / "counts").glob("part-*") for line in file.read_text().splitlines()]
+    expected = Counter((*pane.key, pane.start, pane.value["n"]) for pane in query.run(log, aside=id))
+    assert any(value is None for _, value, *_ in expected)
+    assert Counter(tuple(json.loads(line).values()) for line in lines) == expected
 
 
 def test_real_flights_have_the_same_tables(cluster: Cluster, tmp_path: Path) -> None:

@@ -141,7 +141,7 @@ def test_the_remedy_for_local_times_works(at: object) -> None:
     assert pane.start == datetime(2026, 3, 28, 23, tzinfo=UTC)
 
 
-def test_zones_and_keys_as_people_write_them() -> None:
+def test_zones_and_columns_as_people_write_them() -> None:
     """``datetime.UTC`` is a zone. The errors for a city and for a list of columns show the right form."""
     assert fs.Tumbling("day", zone=UTC) == fs.Tumbling("day", zone="UTC")
     with pytest.raises(ValueError, match="use a name such as 'Europe/Berlin'$"):

@@ -13,9 +13,9 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, cast
 
-from flocktime._common.errors import short_repr
 from flocktime._common.interrupts import raise_interrupt
 from flocktime.stream._stopping import Flag, Stopped
+from flocktime.stream.columns import short_key
 from flocktime.stream.folds import collect
 from flocktime.stream.kafka._marks import Marks
 from flocktime.stream.kafka._plan import Plan
@@ -118,8 +118,8 @@ def _refuse_if_split(topic: str, query: Query, by_key: dict[object, list[_Part]]
         cause = "The query has no by, so each partition would emit its own result for each window"
         remedy = "use a topic with one partition"
     else:
-        cause = f"Each partition would emit its own result for a key such as {short_repr(example)}"
-        remedy = "send the events to a topic whose message key is the column in by"
+        cause = f"Each partition would emit its own result for a key such as {short_key(example)}"
+        remedy = "send the events to a topic whose message key is a column in by"
     raise ValueError(
         f"{topic}: the results would be partial, because {split_records} of the latest {records} records are in windows that "
         f"are split between partitions. {cause}. For whole results, {remedy}. "
