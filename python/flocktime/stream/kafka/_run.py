@@ -47,6 +47,11 @@ class PartitionRun:
     def __init__(
         self, query: Query, decode: Decode, records: Records | None, start: Start, *, number: int, limits: Limits
     ) -> None:
+        if query._scan:
+            raise ValueError(
+                "a scan cannot run on Kafka, because Kafka stores only offsets, from which a restart cannot rebuild the states. "
+                "Run the scan on Redis, or keep the states in your database: see docs/guide/state.md"
+            )
         self.number = number
         self.position = start.offset
         self.end = start.offset if start.end is None else start.end

@@ -12,12 +12,14 @@ from flocktime.stream._engine.asides import refuse_if_bad
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
-from flocktime.stream.redis._entries import Batch, Entry, with_id, with_record
+from flocktime.stream.redis._entries import Batch, Entry, is_failed_step, with_id, with_record
+from flocktime.stream.redis._lease import Lease
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._resent import refuse_if_withheld
+from flocktime.stream.redis._scan_gaps import check_beginning
 from flocktime.stream.redis._steps import Steps
 
-#: Returns the entry that an aside's record came from, or ``None`` if the aside has no record, or is from a checkpoint.
+#: Returns the entry that an aside's record came from, or ``None`` if the aside has no record, or its entry is no longer known.
 EntryOf = Callable[[Aside], Entry | None]
 
 
@@ -64,12 +66,14 @@ class CallerSink:
 
     save_at = 0.0
 
-    def __init__(self, checkpoints: Checkpoints) -> None:
+    def __init__(self, lease: Lease, checkpoints: Checkpoints) -> None:
+        self._lease = lease
         self._checkpoints = checkpoints
         self._replay = Replay()
 
     def resume(self, abandoned: Engine) -> Steps[tuple[Engine, StreamPosition]]:
         engine, reached = yield from self._checkpoints.load()
+        yield from check_beginning(self._lease, engine, reached, self._checkpoints.latest)
         self._replay.begin(abandoned.windows, engine.windows)
         return engine, reached
 
@@ -86,9 +90,13 @@ class CallerSink:
     def claim_asides(self, engine: Engine, entry_of: EntryOf) -> None:
         """Raise for a bad or withheld record now. At its delivery, a checkpoint could already have passed its entry."""
         for outcome in engine.windows.outcomes:
-            if isinstance(outcome, Aside) and (entry := entry_of(outcome)):
+            if not isinstance(outcome, Aside):
+                continue
+            if entry := entry_of(outcome):
                 refuse_if_bad(with_id(with_record(outcome, entry), entry))
                 refuse_if_withheld(outcome, entry)
+            elif is_failed_step(outcome):
+                refuse_if_bad(outcome._replace(position=None))  # That position is not the id of an entry.
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         return self._replay.link(outcome) if isinstance(outcome, Pane) else None
