@@ -1,6 +1,7 @@
 """A random history of a stream, in which an old and a new query run, and the source and the collectors suffer faults."""
 
 from random import Random
+from string import ascii_lowercase
 from typing import NamedTuple
 
 import flocktime.stream as fs
@@ -32,18 +33,27 @@ class Loss(NamedTuple):
 class History:
     """Durations are drawn in *ticks*. A tick is a second, or a 60th of a day for calendar windows.
 
+    In a *busy* history, so many keys have sessions that a common cut is rare.
+
     Attributes:
         features: The names of the things that have happened in this history.
     """
 
-    def __init__(self, seed, database, monkeypatch):
+    def __init__(self, seed, database, monkeypatch, *, is_busy=False):
         self.random = random = Random(seed)
         self._database = database
         kind = random.choice(["tumbling", "tumbling", "sliding", "calendar", "session", "session"])
+        if is_busy:
+            kind = "session"
+        self._users = ascii_lowercase if is_busy else "abc"
+        self._longest_pause = 5 if is_busy else 14
         self.tick = DAY_MS // 60 if kind == "calendar" else 1000
         self.now = START_MS + 15 * DAY_MS + random.randrange(60 * self.tick)  # Summer time begins 13 days later.
         self.unit = random.choice([None, None, None, *PER_MS]) if kind != "calendar" else None
         self.rules = self._random_rules(kind)
+        if is_busy and random.random() < 0.7:  # The usual change only removes events.
+            self.rules["old"] = self.rules["old"]._replace(omits=0)
+            self.rules["new"] = self.rules["old"]._replace(omits=random.choice([2, 3]))
         self.events = []
         self.losses = []
         self.is_redis = random.random() < 0.5
@@ -53,7 +63,7 @@ class History:
         else:
             self.source = Kafka(self, monkeypatch, partitions, skew_ms=random.randint(-20_000, 20_000))
         self._active = list(range(min(partitions, 2)))
-        self._skews = {user: random.randint(-3 * self.tick, 3 * self.tick) for user in "abc"}
+        self._skews = {user: random.randint(-3 * self.tick, 3 * self.tick) for user in self._users}
         self._old_read_until = [0] * partitions
         self._commits_left = None
         self._live_polls = 0
@@ -86,9 +96,9 @@ class History:
         random = self.random
         end = self.now + ticks * self.tick
         while self.now < end:
-            self.now += random.choice([1, self.tick, random.randrange(14 * self.tick)]) + 1
+            self.now += random.choice([1, self.tick, random.randrange(self._longest_pause * self.tick)]) + 1
             partition = random.choice(self._active)
-            user = random.choice("abc")
+            user = random.choice(self._users)
             delay = random.choice([0, 0, 0, 0, random.randint(-25 * self.tick, 100 * self.tick)])
             at = self.now + self._skews[user] - delay
             if self.unit == "s" or random.random() < 0.2:  # Some events fall exactly on the bound of a window.
@@ -183,6 +193,13 @@ class History:
         for name in random.sample(names, len(names)):
             if random.random() < 0.75:
                 self.follow(name, live_polls=random.randrange(4), commits=random.choice([None, None, 1, 2, 4]))
+
+    def stop_new_collector(self):
+        """Let only the old collector run, for less than a minute unless the windows are days."""
+        self._note("a stopped collector")
+        self.follow("new")
+        self.flow(self.random.randint(5, 45))
+        self.follow("old")
 
     def fault(self, names):
         faults = [self._trim, self._trim, self._delete, self._empty]

@@ -86,15 +86,24 @@ class Truth:
         self.old = old.count(events)
         self.new = new.count(events)
 
-    def windows(self, cut):
+    def windows(self, cut, *, per_key=False):
+        if per_key:
+            before = {window: events for window, events in self.old.items() if window.start < cut}
+            handovers = defaultdict(lambda: cut)
+            for window in before:
+                handovers[window.user] = max(handovers[window.user], window.end)
+            # Each new session that ends after the handover must be shown, because the old sessions lack its later events.
+            return before | {
+                window: events for window, events in self.new.items() if window.end > handovers[window.user]
+            }
         before = {window: events for window, events in self.old.items() if window.end <= cut}
         return before | {window: events for window, events in self.new.items() if window.end > cut}
 
-    def is_seamless(self, cut, omitted):
+    def is_seamless(self, cut, omitted, *, per_key=False):
         """Whether this cut neither repeats nor skips an event. The old windows in ``omitted`` have no rows."""
         if self._rules[0].kind != "session":
             return all(cut in [end for _, end in rules.bounds_around(int(cut) - 1)] for rules in self._rules)
-        shown = _occurrences(self.windows(cut))
+        shown = _occurrences(self.windows(cut, per_key=per_key))
         without_row = _occurrences({window: self.old[window] for window in omitted})
         in_both = _occurrences(self.old) & _occurrences(self.new)
         return all(shown[event] == 1 for event in in_both if event not in without_row)

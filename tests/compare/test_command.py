@@ -28,6 +28,10 @@ def test_rows_are_counted_by_the_end_of_their_window(topic, unit):
     ]
     example = {"key": "ann", "window_start": at(300), "window_end": at(360), "old": {"n": 6}, "new": {"n": 5}}
     assert found["examples"] == [example]
+    # The last period is avoided, because one collector may be ahead there.
+    window = {"window_start": at(240), "window_end": at(300)}
+    assert found["only_old_examples"] == [window | {"key": "bot", "old": {"n": 6}, "new": None}]
+    assert found["only_new_examples"] == [window | {"key": "cy", "old": None, "new": {"n": 6}}]
 
 
 def test_the_order_of_aggregates_is_no_change(topic):
@@ -44,6 +48,7 @@ def test_the_text_ends_with_the_view(topic):
     code, text = topic.run(topic.database.url, "old", "new", "--at", "2026-03-01 13:05+01:00")
     assert code == 0
     assert "2026-03-01T12:05:00Z          1          0          1          0\n" in text
+    assert f'only old:\n  bot, from {at(420)} to {at(480)}\n    old: {{"n"' in text
     assert "Earliest safe cut: 2026-03-01T12:03:00Z\nLatest safe cut:   2026-03-01T12:09:00Z\n" in text
     assert text.endswith(
         'CREATE VIEW "new_view" AS\n'

@@ -1,11 +1,14 @@
 """Which cuts are safe. Each case is small enough to check by hand."""
 
 import json
+import re
 from datetime import timedelta
 
 import pytest
 
 import flocktime.stream as fs
+from flocktime.cli.compare import lag
+from flocktime.cli.compare.snapshot import Snapshot
 from tests.compare.topic import at, counts
 from tests.stream.kafka_cluster import START_MS, item
 
@@ -112,6 +115,69 @@ def test_the_new_collector_must_have_caught_up(topic):
     assert f"only up to {at(600)}" in topic.compare(300)["problem"]
 
 
+@pytest.mark.parametrize("unit", [None, "ms"])
+def test_a_published_window_must_not_vanish(topic, unit):
+    """The new collector is only 20 s behind, but the old collector has closed the minute up to 12:10 in that time."""
+    topic.change_query(counts(unit=unit), counts(without="bot", unit=unit))
+    topic.send([620])
+    topic.follow("old", counts(unit=unit))
+    for cut in None, 300:
+        assert f"once it has read up to {at(601)}" in topic.compare(cut)["problem"]
+
+
+def test_the_command_waits_for_the_next_commit_of_a_running_collector(topic, monkeypatch):
+    """Otherwise the answer would depend on which collector has committed last."""
+    topic.change_query()
+    topic.send([620])
+    topic.follow("old")
+    monkeypatch.setattr(lag, "sleep", lambda _seconds: topic.follow("new", counts(without="bot")))
+    assert topic.compare(300)["problem"] is None
+
+
+def test_a_clock_that_is_ahead_does_not_hide_a_stopped_collector(topic):
+    """The new collector last found the partition idle at 12:10:30 by its own clock, before the message of 12:10:20."""
+    topic.change_query()
+    topic.now = 630
+    topic.follow("new", counts(without="bot"))
+    topic.send([620])
+    topic.follow("old")
+    assert "has stopped or is behind" in topic.compare(300)["problem"]
+
+
+def test_an_omitted_day_is_not_blamed_on_the_filter(topic):
+    """Kafka has deleted the start of today, so the first row is tomorrow's."""
+    days = fs.Tumbling("day", zone="UTC")
+    topic.change_query(counts(days), counts(days))
+    found = topic.compare()
+    assert "may have deleted" in found["problem"]
+    assert "filter" not in found["problem"]
+    assert found["retry_at"] == "2026-03-03T00:00:01Z"
+
+
+def test_a_filter_is_suspect_once_a_complete_window_has_closed(topic):
+    """Waiting would not help, so the refusal contains no time."""
+    topic.change_query(new=fs.Stream(max_delay=1).filter(lambda _: False).window(fs.Tumbling(60)).agg(n=fs.count()))
+    found = topic.compare()
+    assert "Check the new query's filters" in found["problem"]
+    assert found["retry_at"] is None
+
+
+@pytest.mark.parametrize(("size", "cut", "retry"), [(60, 720, 721), (900, None, 901)])
+def test_a_refusal_gives_the_time_at_which_the_cut_is_safe(topic, size, cut, retry):
+    """A window closes one second after its end, because of ``max_delay``."""
+    old = counts(fs.Tumbling(size))
+    topic.send(range(0, 610, 10))
+    topic.follow("old", old)
+    topic.follow("new", counts(without="bot"))
+    found = topic.compare(cut)
+    assert found["retry_at"] == at(retry)
+    assert found["problem"].endswith(f"Try again after {at(retry)}")
+    topic.send([retry])
+    topic.follow("old", old)
+    topic.follow("new", counts(without="bot"))
+    assert topic.compare(cut)["problem"] is None
+
+
 def test_both_tables_need_progress_in_each_partition(topic):
     """A partition that one collector has not read would be missing from the view."""
     topic.create(partitions=2)
@@ -138,7 +204,9 @@ def test_windows_that_only_the_old_run_has_skipped_come_from_the_new_table(topic
     topic._commits["old"][0] = 180, None
     topic.follow("old")
     assert cuts(topic.compare()) == (at(180), at(540))
-    assert "Choose an earlier cut" in topic.compare(1140)["problem"]
+    found = topic.compare(1140)
+    assert "Choose an earlier cut" in found["problem"]
+    assert found["retry_at"] is None
 
 
 def test_the_old_collector_runs_until_its_lateness_has_passed(topic):
@@ -204,12 +272,11 @@ def test_an_open_session_prevents_later_cuts(topic, hidden_from):
     assert "may still be open" in topic.compare(700)["problem"]
 
 
-@pytest.mark.parametrize("gaps", [(20, 45), (45, 20)])
-def test_a_cut_must_not_split_the_sessions_of_a_key(topic, gaps):
-    """Each visit ends after 20 s in one table, and after 45 s in the other. So only the last 5 s of each 30 s are safe."""
+def test_a_cut_must_not_split_the_sessions_of_a_key(topic):
+    """Each visit ends after 20 s in the old table, and 45 s in the new table. So only the last 5 s of each 30 s are safe."""
     visits(topic)
-    topic.follow("old", counts(fs.Session(gaps[0])))
-    topic.follow("new", counts(fs.Session(gaps[1])))
+    topic.follow("old", counts(fs.Session(20)))
+    topic.follow("new", counts(fs.Session(45)))
     assert "'user 600'" in topic.compare(630)["problem"]
     assert topic.compare(650)["problem"] is not None
     topic.switch(645)
@@ -217,3 +284,76 @@ def test_a_cut_must_not_split_the_sessions_of_a_key(topic, gaps):
     found = topic.compare()
     for cut in cuts(found):
         assert topic.run(topic.database.url, "old", "new", "--at", cut)[0] == 0
+
+
+def busy_visits(topic, unit=None):
+    """Every 10 s, a visit of 30 s begins. The new query omits its last message, so its session ends 15 s earlier."""
+    messages = [
+        (start + offset, f"user {start % 100}", offset) for start in range(0, 900, 10) for offset in (0, 15, 30)
+    ]
+    for second, user, offset in sorted(messages):
+        topic.now = second
+        topic.cluster.send(second, 0, user=user, offset=offset)
+    stream = fs.Stream(unit=unit, max_delay=1, max_lead=1)
+    for name, source in ("old", stream), ("new", stream.filter(lambda event: event["offset"] < 30)):
+        topic.follow(name, source.window(SESSIONS, by="user").agg(n=fs.count()))
+
+
+@pytest.mark.parametrize("unit", [None, "ms"])
+def test_busy_sessions_are_cut_per_key(topic, unit):
+    """The view has each visit once. The 40 visits that began before the cut have all three. The last visit is still open."""
+    busy_visits(topic, unit)
+    topic.database.sql("CREATE VIEW visits AS SELECT * FROM old")
+    for cut in cuts(topic.compare()):
+        assert topic.run(topic.database.url, "old", "new", "--at", cut)[0] == 0
+    topic.switch(400)
+    values = topic.database.sql("SELECT CAST(value AS text) FROM visits ORDER BY window_start")
+    assert [json.loads(value)["n"] for (value,) in values] == [3] * 40 + [2] * 49
+    found = topic.compare()
+    assert (found["cut"], found["may_old_stop"], found["warnings"]) == (at(400), True, [])
+
+
+def test_a_cut_per_key_waits_until_its_sessions_are_final(topic):
+    """The last old session before this cut ends at 12:14:30, and sessions that start before that time are still open."""
+    busy_visits(topic)
+    found = topic.compare(830)
+    assert f"needs all sessions up to {at(870)}" in found["problem"]
+    assert found["retry_at"] is not None
+
+
+def test_a_cut_per_key_is_refused_if_the_new_query_adds_events(topic):
+    """With the tables exchanged, each new session continues after its key's handover."""
+    busy_visits(topic)
+    assert "A cut per key is unsafe too" in topic.compare(400, ("new", "old"))["problem"]
+    assert "no cut per key was found" in topic.compare(None, ("new", "old"))["problem"]
+
+
+def test_the_next_change_cannot_precede_a_handover(topic):
+    """The view would otherwise repeat the visits that it takes from the first table."""
+    busy_visits(topic)
+    topic.switch(400)
+    topic.follow("third", counts(SESSIONS))
+    assert f"switches to new only at {at(440)}" in topic.compare(420, ("new", "third"))["problem"]
+
+
+@pytest.mark.processes
+@pytest.mark.parametrize("database", ["postgresql"], indirect=True)
+def test_an_index_on_the_end_does_not_slow_down_the_search_for_splits(topic, monkeypatch):
+    """The bot has no new sessions, so a lookup in that index would discard all later rows, for each old session."""
+    topic.send(range(0, 15_000, 30), ["ann", "bot"])
+    topic.follow("old", counts(SESSIONS))
+    topic.follow("new", counts(SESSIONS, without="bot"))
+    topic.database.sql("CREATE INDEX ON old (window_end); CREATE INDEX ON new (window_end); ANALYZE old, new")
+    select = Snapshot.select
+    discarded = []
+
+    def explained(snapshot, sql):
+        if "earlier_end" in sql:
+            plan = str(select(snapshot, f"EXPLAIN ANALYZE {sql}"))
+            for loops, rows in re.findall(r"loops=(\d+)(?:(?!loops=).)*Rows Removed by Filter: (\d+)", plan):
+                discarded.append(int(loops) * int(rows))
+        return select(snapshot, sql)
+
+    monkeypatch.setattr(Snapshot, "select", explained)
+    assert topic.compare()["problem"] is None
+    assert sum(discarded) < 10_000

@@ -2,8 +2,9 @@
 
 import json
 import re
-from collections import Counter
+from collections import Counter, defaultdict
 from datetime import UTC, datetime, timedelta
+from itertools import cycle, islice
 
 import pytest
 
@@ -14,19 +15,21 @@ from tests.reach import sometimes
 
 START = datetime.fromtimestamp(0, UTC)
 MILLISECOND = timedelta(milliseconds=1)
+SORTS = ["ordinary", "stopped", "ordinary", "busy", "ordinary"]
 FEATURES = [
     *("Redis", "Kafka", "tumbling", "sliding", "calendar", "session", "a unit", "another epoch"),
     *("trimming", "deleted messages", "an emptied Redis", "a failover", "a recreated topic"),
     *("a kill of the old collector", "a kill of the new collector", "a reset after RecordsDeleted"),
-    *("an idle partition", "an unused partition"),
+    *("an idle partition", "an unused partition", "a stopped collector"),
 ]
 
 
 class Trial:
     """One history, with the command's answers. Times are in milliseconds, and a cut can have a fraction."""
 
-    def __init__(self, history, database, capsys):
+    def __init__(self, history, database, capsys, *, stops_new=False):
         self.history = history
+        self._stops_new = stops_new
         self._database = database
         self._capsys = capsys
 
@@ -34,7 +37,11 @@ class Trial:
         """Return each cut with the command's answer, and with the faults of its view."""
         history = self.history
         self._run_both_queries()
+        if self._stops_new:
+            history.stop_new_collector()
         answers = self._ask()
+        self._published = {name: {row[0] for row in self._rows(name, "kind <> 'early'")} for name in ("old", "new")}
+        self._early = {row[0] for row in self._rows("new", "kind = 'early'")}
         for _ in range(2):
             history.step(["new"])
         history.finish("new")
@@ -81,6 +88,9 @@ class Trial:
 
     def _faults(self, cut, found):
         """Return each difference between a view and the truth. A refused cut has no SQL, so its view is made here."""
+        if vanished := self._vanished(cut):
+            return [("loses at the switch", window) for window in vanished]
+        per_key = is_per_key(found)
         if found["sql"]:
             self._database.sql(found["sql"])
             rows = self._rows("new_view")
@@ -90,16 +100,42 @@ class Trial:
             rows += [row for row in self._rows("new") if row[0].end > cut]
         stored = {window for window, _, _ in rows}
         omitted = {each for each in self.truth.old if each.end <= cut and each not in stored and self._is_excused(each)}
-        if not self.truth.is_seamless(cut, omitted):
+        if not self.truth.is_seamless(cut, omitted, per_key=per_key):
             return ["the windows do not fit together"]
         shown = Counter(rows)
-        windows = self.truth.windows(cut)
+        windows = self.truth.windows(cut, per_key=per_key)
         right = Counter((window, len(events), sum(each.id for each in events)) for window, events in windows.items())
         differences = [("lacks", *row) for row in right - shown] + [("has", *row) for row in shown - right]
         return [each for each in differences if each[1].end > cut or not self._is_excused(each[1])]
 
+    def _vanished(self, cut):
+        """Return the windows after the cut that only the old table had at the switch, although both queries had closed them."""
+        old = self.history.rules["old"]
+        new = self.history.rules["new"]
+        vanished = []
+        for window in self._published["old"] - self._published["new"] - self._early:
+            events = self.truth.new.get(window)
+            if window.end <= cut or not events or any(each.arrival >= window.end + new.delay for each in events):
+                continue
+            # The last character of a user is its partition.
+            last_end = max(each.end for each in self._published["old"] if each.user[-1] == window.user[-1])
+            if window.end + new.delay <= last_end + old.delay:
+                vanished.append(window)
+        return vanished
+
     def _is_excused(self, window):
-        return self._is_destroyed(window) or (window in self.truth.old and self._may_be_omitted(window))
+        if self._is_destroyed(window):
+            return True
+        if window in self.truth.old or self.history.rules["old"].kind != "session":
+            return window in self.truth.old and self._may_be_omitted(window)
+        # If a late event extends a stored session towards a loss, the collector omits the correction, and the earlier row stays.
+        return window in self._published["old"] and any(
+            other.user == window.user
+            and other.start <= window.start
+            and window.end <= other.end
+            and self._may_be_omitted(other)
+            for other in self.truth.old
+        )
 
     def _may_be_omitted(self, window):
         """Whether this old window was unfinished at a loss, and starts so early that it could contain a destroyed event.
@@ -139,15 +175,19 @@ class Trial:
                         return True
         return False
 
-    def _rows(self, table):
+    def _rows(self, table, condition="TRUE"):
         rows = []
         unit = self.history.unit
-        select = f"SELECT key, window_start, window_end, CAST(value AS text) FROM {table}"
+        select = f"SELECT key, window_start, window_end, CAST(value AS text) FROM {table} WHERE {condition}"
         for key, *bounds, text in self._database.sql(select):
             start, end = (round(float(each) / PER_MS[unit]) if unit else _ms(each) for each in bounds)
             value = json.loads(text)
             rows.append((Window(key, start, end), value["n"], value["ids"]))
         return rows
+
+
+def is_per_key(found):
+    return "NOT EXISTS" in (found["sql"] or "")
 
 
 def _ms(date):
@@ -170,6 +210,7 @@ def note_features(trial, outcomes):
         "the old collector may stop": True in may_stop,
         "the old collector must continue": False in may_stop,
         "a wrong cut is refused": any(found["problem"] and faults for _, found, faults in outcomes),
+        "a cut per key": any(is_per_key(found) for _, found, _ in outcomes),
         "a changed filter": old.omits != new.omits,
         "a changed size": old.size != new.size and old.kind != "session",
         "a changed gap": old.size != new.size and old.kind == "session",
@@ -184,32 +225,37 @@ def note_features(trial, outcomes):
 @pytest.mark.slow
 def test_each_accepted_view_equals_a_count_of_the_events(database, rng, campaign, capsys):
     """The count uses none of flocktime's windows. The test prints how many right cuts were refused."""
-    counts = {"sqlite": (70, 400), "postgresql": (4, 40)}[database.kind]
-    tally = Counter()
+    counts = {"sqlite": (70, 400), "postgresql": (5, 40)}[database.kind]
+    tallies = defaultdict(Counter)
     causes = Counter()
     wrong = []
-    for _ in range(counts[campaign]):
+    for sort in islice(cycle(SORTS), counts[campaign]):
         seed = rng.getrandbits(32)
         for table in "old", "new", "flocktime_progress", "flocktime_checkpoints":
             database.sql(f"DROP TABLE IF EXISTS {table}")
         with pytest.MonkeyPatch.context() as monkeypatch:
-            trial = Trial(History(seed, database, monkeypatch), database, capsys)
+            history = History(seed, database, monkeypatch, is_busy=sort == "busy")
+            trial = Trial(history, database, capsys, stops_new=sort == "stopped")
             try:
                 outcomes = trial.play()
             except Exception as error:
-                error.add_note(f"history {seed}")
+                error.add_note(f"{sort} history {seed}")
                 raise
         for cut, found, faults in outcomes:
             is_accepted = found["problem"] is None
-            tally["accepted" if is_accepted else "refused", "wrong" if faults else "right"] += 1
+            for name in sort, "all":
+                tallies[name]["accepted" if is_accepted else "refused", "wrong" if faults else "right"] += 1
             if is_accepted and faults:
-                wrong.append(f"history {seed}, cut {cut}: {faults[:3]}")
+                wrong.append(f"{sort} history {seed}, cut {cut}: {faults[:3]}")
             if not is_accepted and not faults:
                 causes[re.sub(r"\d[\d:.TZ,-]*|'\w+'", "_", found["problem"])[:70]] += 1
         sometimes(any(found["problem"] is None for _, found, _ in outcomes), "a cut is accepted")
         if database.kind == "sqlite":  # PostgreSQL gets too few histories to reach everything.
             note_features(trial, outcomes)
-    print(f"cuts: {dict(tally)}", "right cuts were refused because:", *causes.most_common(12), sep="\n")
+    for name, tally in tallies.items():
+        right = tally["refused", "right"] + tally["accepted", "right"]
+        print(f"{name}: {tally['refused', 'right'] / max(right, 1):.0%} of the right cuts were refused, {dict(tally)}")
+    print("right cuts were refused because:", *causes.most_common(12), sep="\n")
     assert not wrong, "\n".join(wrong)
 
 
@@ -220,4 +266,12 @@ def test_a_failover_that_also_loses_the_checkpoint(database, monkeypatch, capsys
     history = History(seed, database, monkeypatch)
     outcomes = Trial(history, database, capsys).play()
     assert "a failover" in history.features
+    assert [cut for cut, found, faults in outcomes if faults and found["problem"] is None] == []
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_an_old_session_that_overlaps_an_omitted_new_session(database, monkeypatch, capsys):
+    """A cut between the ends of these two sessions would leave their common events out of the view."""
+    outcomes = Trial(History(3998686770, database, monkeypatch), database, capsys).play()
+    assert any(found["problem"] is None for _, found, _ in outcomes)
     assert [cut for cut, found, faults in outcomes if faults and found["problem"] is None] == []

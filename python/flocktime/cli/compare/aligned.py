@@ -7,7 +7,7 @@ from typing import Any, Final, cast
 
 from flocktime.cli.compare.moments import text_of
 from flocktime.cli.compare.snapshot import Snapshot
-from flocktime.cli.compare.switch import Limit, Side, Switch, Unsafe
+from flocktime.cli.compare.switch import Cut, Limit, Side, Switch, Unsafe
 from flocktime.stream._open_windows.days import Days
 from flocktime.stream.times import Microseconds, microseconds
 from flocktime.stream.windows import Sliding, Tumbling
@@ -59,19 +59,27 @@ class AlignedSwitch(Switch):
         cut = self._shared_bound(high, Bounds.at_or_before)
         return cut if cut is not None and cut >= low else None
 
-    def check_windows(self, cut: int) -> None:
+    def check_windows(self, cut: int) -> Cut:
         if self._old_bounds.at_or_before(cut) == self._new_bounds.at_or_before(cut) == cut:
-            return
+            return Cut(cut)
         remedy = self._no_shared_bound()
         if (earlier := self._shared_bound(cut, Bounds.at_or_before)) is not None:
             remedy = f"The previous such time is {text_of(earlier)}"
         raise Unsafe(f"{text_of(cut)} is not the end of a window in both tables. {remedy}")
 
-    def explain_no_cut(self, earliest: Limit, latest: Limit) -> str:
+    def explain_no_cut(self, earliest: Limit, latest: Limit) -> Unsafe:
         cut = self._shared_bound(earliest.time, Bounds.at_or_after)
         if cut is None:
-            return self._no_shared_bound()
-        return f"the first possible cut is {text_of(cut)}, but {latest.reason}"
+            return Unsafe(self._no_shared_bound())
+        return Unsafe(
+            f"{earliest.reason}. So the first possible cut is {text_of(cut)}, but {latest.reason}", self.retry_at(cut)
+        )
+
+    def _first_end_after(self, time: int) -> int:
+        return self._new_bounds.at_or_after(time + 1)
+
+    def _ready_at(self, cut: int) -> int:
+        return cut + microseconds(self._old.query.max_delay)
 
     def _last_end_of_windows_with(self, event_time: int) -> int:
         return self._new_bounds.at_or_after(event_time + 1) + self._new_bounds.overlap

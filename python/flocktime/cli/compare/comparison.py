@@ -8,6 +8,7 @@ from typing import Final
 
 from flocktime.cli.compare.aligned import AlignedSwitch
 from flocktime.cli.compare.differences import Differences, Example, Period
+from flocktime.cli.compare.lag import wait_for_new_collector
 from flocktime.cli.compare.moments import MILLISECOND, MINUTE, text_of, time_of
 from flocktime.cli.compare.sessions import SessionSwitch
 from flocktime.cli.compare.snapshot import Snapshot
@@ -31,13 +32,18 @@ class Comparison:
     #: The requested cut. Without a request, it is the cut that a view already has.
     cut: int | None
     periods: list[Period] = field(default_factory=list)
+    #: Examples of changed rows.
     examples: list[Example] = field(default_factory=list)
+    only_old_examples: list[Example] = field(default_factory=list)
+    only_new_examples: list[Example] = field(default_factory=list)
     earliest_cut: int | None = None
     latest_cut: int | None = None
     #: The old table's rows that end by this time are final.
     old_final_until: int | None = None
     #: Why the requested cut is unsafe. Without a request, why there is no safe cut.
     problem: str | None = None
+    #: When to try again, if waiting can solve the problem.
+    retry_at: int | None = None
     warnings: list[str] = field(default_factory=list)
     sql: str | None = None
 
@@ -53,13 +59,20 @@ def compare(snapshot: Snapshot, old: ResultTable, new: ResultTable, at: int | No
         unit = _shared_unit(old, new)
         differences = Differences(snapshot, old, new, unit)
         found.periods = differences.periods()
-        found.examples = differences.examples(found.periods)
+        found.examples = differences.changed(found.periods)
+        found.only_old_examples = differences.only_old(found.periods)
+        found.only_new_examples = differences.only_new(found.periods)
         views = Views(snapshot, old, new, unit)
         found.cut = views.current_cut()
         found.warnings += views.warnings()
-        _find_cuts(found, _switch(snapshot, _side(old), _side(new)), views, at)
+        switch = _switch(snapshot, _side(old), _side(new))
+        switch.check_progress()
+        found.old_final_until = switch.final_until()
+        wait_for_new_collector(snapshot, _side(old), _side(new))
+        _find_cuts(found, switch, views, at)
     except Unsafe as unsafe:
         found.problem = str(unsafe)
+        found.retry_at = unsafe.retry_at
     if found.cut is not None:
         found.warnings += _warnings_about_old_rows(old, found.cut)
     return found
@@ -67,26 +80,25 @@ def compare(snapshot: Snapshot, old: ResultTable, new: ResultTable, at: int | No
 
 def _find_cuts(found: Comparison, switch: Switch, views: Views, at: int | None) -> None:
     """Fill in the safe cuts, and the view for ``at``. Raises ``Unsafe``."""
-    found.old_final_until = switch.final_until()
     earliest = max([switch.earliest(), *views.limits()])
     latest = switch.latest()
     if earliest.time > latest.time:
-        raise Unsafe(f"{earliest.reason}, but {latest.reason}")
+        raise switch.explain_no_cut(earliest, latest)
     first = switch.first_cut(earliest.time, latest.time)
     last = switch.last_cut(earliest.time, latest.time)
     # Among many sessions, only one of the two searches may succeed.
-    found.earliest_cut = first or last
-    found.latest_cut = last or first
+    cuts = [cut for cut in (first, last) if cut is not None]
+    found.earliest_cut = min(cuts, default=None)
+    found.latest_cut = max(cuts, default=None)
     if at is None:
         if found.earliest_cut is None:
-            raise Unsafe(switch.explain_no_cut(earliest, latest))
+            raise switch.explain_no_cut(earliest, latest)
         return
     if at < earliest.time:
         raise Unsafe(f"{text_of(at)} is too early: {earliest.reason}. Choose a later cut")
     if at > latest.time:
-        raise Unsafe(f"{text_of(at)} is too late: {latest.reason}")
-    switch.check_windows(at)
-    found.sql = views.statements(at)
+        raise Unsafe(f"{text_of(at)} is too late: {latest.reason}", switch.retry_at(at))
+    found.sql = views.statements(switch.check_windows(at))
     found.cut = at
 
 

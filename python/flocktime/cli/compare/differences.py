@@ -2,6 +2,8 @@
 
 from __future__ import annotations
 
+from collections.abc import Callable
+from operator import attrgetter
 from typing import Final, NamedTuple
 
 from flocktime.cli.compare.moments import SECOND, literal, time_of
@@ -29,13 +31,13 @@ class Period(NamedTuple):
 
 
 class Example(NamedTuple):
-    """A changed row. Its values are JSON."""
+    """A row that differs. Its values are JSON, or ``None`` in the table that lacks the row."""
 
     key: str | None
     window_start: int
     window_end: int
-    old: str
-    new: str
+    old: str | None
+    new: str | None
 
 
 class Differences:
@@ -73,16 +75,40 @@ class Differences:
             found.append(Period(end - length, end, equal, shared - equal, old_rows - shared, new_rows - shared))
         return found
 
-    def examples(self, periods: list[Period]) -> list[Example]:
-        """Return changed rows of the period that has the most. Prefer a later period, because the first may lack events."""
-        period = max(reversed(periods), key=lambda each: each.changed, default=None)
-        if period is None or not period.changed:
+    def changed(self, periods: list[Period]) -> list[Example]:
+        """Return examples of changed rows."""
+        return self._examples(
+            _typical(periods, attrgetter("changed")),
+            "CAST(one.value AS text), CAST(other.value AS text)",
+            f"{self._old.sql} AS one JOIN {self._new.sql} AS other ON {_SAME_ROW}",
+            f"NOT ({self._are_equal})",
+        )
+
+    def only_old(self, periods: list[Period]) -> list[Example]:
+        """Return examples of rows that only the old table contains."""
+        return self._examples(
+            _typical(periods, attrgetter("only_old")),
+            "CAST(one.value AS text), NULL",
+            f"{self._old.sql} AS one",
+            f"NOT EXISTS (SELECT 1 FROM {self._new.sql} AS other WHERE {_SAME_ROW})",
+        )
+
+    def only_new(self, periods: list[Period]) -> list[Example]:
+        """Return examples of rows that only the new table contains."""
+        return self._examples(
+            _typical(periods, attrgetter("only_new")),
+            "NULL, CAST(one.value AS text)",
+            f"{self._new.sql} AS one",
+            f"NOT EXISTS (SELECT 1 FROM {self._old.sql} AS other WHERE {_SAME_ROW})",
+        )
+
+    def _examples(self, period: Period | None, values: str, tables: str, condition: str) -> list[Example]:
+        """Select the first rows of a period that meet a condition. The other arguments are SQL."""
+        if period is None:
             return []
-        rows = self._snapshot.select(f"""
-            SELECT one.key, one.window_start, one.window_end, CAST(one.value AS text), CAST(other.value AS text)
-            FROM {self._old.sql} AS one JOIN {self._new.sql} AS other ON {_SAME_ROW}
+        rows = self._snapshot.select(f"""SELECT one.key, one.window_start, one.window_end, {values} FROM {tables}
             WHERE one.window_end > {literal(period.start, self._unit)} AND one.window_end <= {literal(period.end, self._unit)}
-                AND NOT ({self._are_equal})
+                AND {condition}
             ORDER BY one.key_id, one.partition, one.epoch, one.window_end LIMIT {EXAMPLES}""")
         return [
             Example(key, time_of(start, self._unit), time_of(end, self._unit), old, new)
@@ -95,3 +121,14 @@ class Differences:
         if self._unit is None:
             return dialect.quotient.format(dialect.seconds.format("one.window_end"), length_s)
         return dialect.quotient.format("one.window_end", length_s * UNITS[self._unit])
+
+
+def _typical(periods: list[Period], count: Callable[[Period], int]) -> Period | None:
+    """Return the latest period with the most rows of a kind, or ``None`` if there is no such row.
+
+    The first period may lack deleted events, and one collector may be ahead in the last period. So the others are preferred.
+    """
+    for candidates in periods[1:-1], periods:
+        if any(map(count, candidates)):
+            return max(reversed(candidates), key=count)
+    return None

@@ -5,10 +5,11 @@ from __future__ import annotations
 import json
 import textwrap
 from collections.abc import Iterator
-from typing import Final
+from typing import Any, Final
 
 from flocktime.cli._shared.console import escaped
 from flocktime.cli.compare.comparison import Comparison
+from flocktime.cli.compare.differences import Example
 from flocktime.cli.compare.moments import text_of
 
 WIDTH: Final = 85
@@ -16,27 +17,20 @@ WIDTH: Final = 85
 
 def as_json(found: Comparison, exit_code: int) -> str:
     periods = [each._asdict() | {"start": text_of(each.start), "end": text_of(each.end)} for each in found.periods]
-    examples = [
-        {
-            "key": each.key,
-            "window_start": text_of(each.window_start),
-            "window_end": text_of(each.window_end),
-            "old": json.loads(each.old),
-            "new": json.loads(each.new),
-        }
-        for each in found.examples
-    ]
     document = {
         "old": found.old,
         "new": found.new,
         "periods": periods,
-        "examples": examples,
+        "examples": [_json_of(each) for each in found.examples],
+        "only_old_examples": [_json_of(each) for each in found.only_old_examples],
+        "only_new_examples": [_json_of(each) for each in found.only_new_examples],
         "earliest_cut": _optional(found.earliest_cut),
         "latest_cut": _optional(found.latest_cut),
         "cut": _optional(found.cut),
         "old_final_until": _optional(found.old_final_until),
         "may_old_stop": found.may_old_stop,
         "problem": found.problem,
+        "retry_at": _optional(found.retry_at),
         "warnings": found.warnings,
         "sql": found.sql,
         "exit_code": exit_code,
@@ -44,8 +38,25 @@ def as_json(found: Comparison, exit_code: int) -> str:
     return json.dumps(document, indent=2)
 
 
+def _json_of(example: Example) -> dict[str, Any]:
+    return {
+        "key": example.key,
+        "window_start": text_of(example.window_start),
+        "window_end": text_of(example.window_end),
+        "old": json.loads(example.old or "null"),
+        "new": json.loads(example.new or "null"),
+    }
+
+
 def as_text(found: Comparison) -> str:
-    paragraphs = ["\n".join(lines) for lines in (_counts(found), _examples(found), _cuts(found))]
+    sections = [
+        _counts(found),
+        _examples("changed rows", found.examples),
+        _examples("rows that are only old", found.only_old_examples),
+        _examples("rows that are only new", found.only_new_examples),
+        _cuts(found),
+    ]
+    paragraphs = ["\n".join(lines) for lines in sections]
     paragraphs += _advice(found)
     paragraphs.append(found.sql or "")
     return "\n\n".join(each for each in paragraphs if each)
@@ -58,14 +69,16 @@ def _counts(found: Comparison) -> Iterator[str]:
         yield f"{text_of(each.end):20} {each.equal:10,} {each.changed:10,} {each.only_old:10,} {each.only_new:10,}"
 
 
-def _examples(found: Comparison) -> Iterator[str]:
-    if found.examples:
-        yield "Examples of changed rows:"
-    for each in found.examples:
+def _examples(kind: str, examples: list[Example]) -> Iterator[str]:
+    if examples:
+        yield f"Examples of {kind}:"
+    for each in examples:
         key = "No key" if each.key is None else _shortened(each.key)
         yield f"  {key}, from {text_of(each.window_start)} to {text_of(each.window_end)}"
-        yield f"    old: {_shortened(each.old)}"
-        yield f"    new: {_shortened(each.new)}"
+        if each.old is not None:
+            yield f"    old: {_shortened(each.old)}"
+        if each.new is not None:
+            yield f"    new: {_shortened(each.new)}"
 
 
 def _cuts(found: Comparison) -> Iterator[str]:

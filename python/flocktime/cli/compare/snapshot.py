@@ -5,7 +5,7 @@ from __future__ import annotations
 import json
 import sqlite3
 from collections.abc import Iterator
-from contextlib import ExitStack, closing, contextmanager
+from contextlib import AbstractContextManager, ExitStack, closing, contextmanager
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
@@ -65,9 +65,14 @@ SQLITE: Final = Dialect(
 
 
 class Snapshot:
-    def __init__(self, connection: Any, dialect: Dialect) -> None:
+    def __init__(self, connection: Any, dialect: Dialect, location: Location) -> None:
         self._connection = connection
         self.dialect = dialect
+        self._location = location
+
+    def reopen(self) -> AbstractContextManager[Snapshot]:
+        """Open another snapshot, which shows the database as it is now."""
+        return snapshot_of(self._location)
 
     def select(self, sql: str) -> Rows:
         try:
@@ -80,17 +85,17 @@ class Snapshot:
 def snapshot_of(location: Location) -> Iterator[Snapshot]:
     """Raises ``CommandError`` if the database cannot be opened. No message contains a password."""
     opened = _postgresql if location.is_postgresql else _sqlite
-    with opened(location.address) as snapshot:
+    with opened(location) as snapshot:
         yield snapshot
 
 
 @contextmanager
-def _postgresql(address: str) -> Iterator[Snapshot]:
+def _postgresql(location: Location) -> Iterator[Snapshot]:
     require("psycopg")
     import psycopg
 
     try:
-        connection = psycopg.connect(**connection_settings(address), prepare_threshold=None)
+        connection = psycopg.connect(**connection_settings(location.address), prepare_threshold=None)
     except ValueError as error:
         raise CommandError(str(error)) from None
     except psycopg.Error as error:
@@ -98,14 +103,15 @@ def _postgresql(address: str) -> Iterator[Snapshot]:
     with closing(connection):
         connection.read_only = True
         connection.isolation_level = psycopg.IsolationLevel.REPEATABLE_READ
-        snapshot = Snapshot(connection, POSTGRESQL)
+        snapshot = Snapshot(connection, POSTGRESQL, location)
         # These settings decide how the times in a view's definition are written. They end with the transaction.
         snapshot.select("SELECT set_config('TimeZone', 'UTC', true), set_config('DateStyle', 'ISO', true)")
         yield snapshot
 
 
 @contextmanager
-def _sqlite(path: str) -> Iterator[Snapshot]:
+def _sqlite(location: Location) -> Iterator[Snapshot]:
+    path = location.address
     if not Path(path).is_file():
         raise CommandError(f"there is no file {shown(path)}. Pass the path of an SQLite file, or a postgresql:// URL")
     with ExitStack() as stack:
@@ -117,7 +123,7 @@ def _sqlite(path: str) -> Iterator[Snapshot]:
         except sqlite3.Error as error:
             raise CommandError(f"cannot open {shown(path)}: {error}") from None
         connection.create_function("equal_json", 2, _are_equal_json, deterministic=True)
-        yield Snapshot(connection, SQLITE)
+        yield Snapshot(connection, SQLITE, location)
 
 
 def _are_equal_json(one: str | None, other: str | None) -> bool:

@@ -21,7 +21,17 @@ MOST_BEHIND: Final = MINUTE
 
 
 class Unsafe(Exception):
-    """A cut is not safe, or cannot be checked. The message says why, and what to do."""
+    """A cut is not safe, or cannot be checked. The message says why, and what to do.
+
+    Attributes:
+        retry_at: The earliest time at which another attempt can succeed, if waiting is the remedy.
+    """
+
+    def __init__(self, reason: str, retry_at: int | None = None) -> None:
+        if retry_at is not None:
+            reason += f". Try again after {text_of(retry_at)}"
+        super().__init__(reason)
+        self.retry_at = retry_at
 
 
 class Limit(NamedTuple):
@@ -29,6 +39,14 @@ class Limit(NamedTuple):
 
     time: int
     reason: str
+
+
+class Cut(NamedTuple):
+    """A safe cut."""
+
+    time: int
+    #: For a cut per key, the latest end of an old session that starts before ``time``. See ``handovers.py``.
+    last_handover: int | None = None
 
 
 class Side(NamedTuple):
@@ -45,13 +63,10 @@ class Switch(ABC):
         self._snapshot = snapshot
         self._old = old
         self._new = new
-        if not snapshot.select(f"SELECT 1 FROM {new.table.sql} LIMIT 1"):
-            raise Unsafe(
-                f"{new.table.name} has no rows. Its collector has read {new.table.records:,} records, of which "
-                f"{new.table.bad:,} were bad. Check the new query's filters and columns, or wait until a window closes"
-            )
         for number in range(max(old.table.partitions | new.table.partitions) + 1):
-            self._check_partition(number)
+            for table in old.table, new.table:
+                if number not in table.partitions or not table.partitions[number].details.gap_until_ms:
+                    raise no_progress(table, number)
 
     @abstractmethod
     def final_until(self) -> int:
@@ -66,12 +81,20 @@ class Switch(ABC):
         """Return the latest time from ``low`` to ``high`` at which the windows allow a cut."""
 
     @abstractmethod
-    def check_windows(self, cut: int) -> None:
+    def check_windows(self, cut: int) -> Cut:
         """Raise ``Unsafe`` unless the windows allow a cut at this time."""
 
     @abstractmethod
-    def explain_no_cut(self, earliest: Limit, latest: Limit) -> str:
-        """Explain why the windows allow no cut between these limits, which are in order."""
+    def explain_no_cut(self, earliest: Limit, latest: Limit) -> Unsafe:
+        """Explain why the windows allow no cut between these limits."""
+
+    @abstractmethod
+    def _first_end_after(self, time: int) -> int:
+        """Return the earliest end of a new window after this time, which is the end of its last incomplete window."""
+
+    @abstractmethod
+    def _ready_at(self, cut: int) -> int:
+        """Return the earliest arrival time at which the collectors' progress can allow this cut."""
 
     @abstractmethod
     def _last_end_of_windows_with(self, event_time: int) -> int:
@@ -80,6 +103,37 @@ class Switch(ABC):
     @abstractmethod
     def _limits_of_progress(self) -> Iterator[Limit]:
         """Yield the upper limits that follow from the progress of the collectors."""
+
+    def check_progress(self) -> None:
+        """Raise ``Unsafe`` if the new table has no rows, or if its collector is far behind."""
+        self._check_has_rows()
+        for number in self._new.table.partitions:
+            self._check_caught_up(number)
+
+    def _check_has_rows(self) -> None:
+        """Raise ``Unsafe`` if the new table is empty. The query is suspect only once a complete window has closed."""
+        table, query = self._new
+        if self._snapshot.select(f"SELECT 1 FROM {table.sql} LIMIT 1"):
+            return
+        counts = f"Its collector has read {table.records:,} records, of which {table.bad:,} were bad"
+        earliest = self.earliest()
+        end = self._first_end_after(earliest.time)
+        if end <= min(each.stored_until for each in table.partitions.values()):
+            raise Unsafe(
+                f"{table.name} has no rows. {counts}. Check the new query's filters and columns, or wait until a window "
+                "with matching events closes"
+            )
+        raise Unsafe(
+            f"{table.name} has no rows yet. {counts}. {earliest.reason}. The collector omits each window whose events the "
+            "source may have deleted",
+            self._not_before(end + microseconds(query.max_delay)),
+        )
+
+    def retry_at(self, cut: int) -> int | None:
+        """Return when a cut that is too late can become safe, or ``None`` if waiting cannot help."""
+        if any(limit.time < cut for limit in self._limits_of_old_gaps()):
+            return None
+        return self._not_before(self._ready_at(cut))
 
     def earliest(self) -> Limit:
         number = max(self._new.table.partitions, key=self._missed_until)
@@ -94,16 +148,20 @@ class Switch(ABC):
     def latest(self) -> Limit:
         return min([*self._limits_of_progress(), *self._limits_of_old_gaps()])
 
-    def _check_partition(self, number: int) -> None:
+    def _not_before(self, time: int) -> int:
+        """If this time has passed, an open session or an idle partition is the obstacle. Then suggest waiting a minute."""
+        now = max(each.read_until for each in self._old.table.partitions.values())
+        return time if time > now else now + MINUTE
+
+    def _check_caught_up(self, number: int) -> None:
         for table in self._old.table, self._new.table:
-            partition = table.partitions.get(number)
-            if partition is None or not partition.read_until or not partition.details.gap_until_ms:
-                raise Unsafe(f"{table.name} has no progress in partition {number} yet. Let its collector run")
+            if not table.partitions[number].read_until:
+                raise no_progress(table, number)
         read_until = self._new.table.partitions[number].read_until
         if read_until < self._old.table.partitions[number].read_until - MOST_BEHIND:
             raise Unsafe(
                 f"the collector of {self._new.table.name} has read partition {number} only up to {text_of(read_until)}. "
-                f"Let it run until it has caught up with {self._old.table.name}"
+                f"Let it run, and try again once it has caught up with {self._old.table.name}"
             )
 
     def _missed_until(self, number: int) -> int:
@@ -130,6 +188,12 @@ class Switch(ABC):
                     f"{self._old.table.name} may lack events that arrived in partition {number} after {text_of(gap_from)}. "
                     "Choose an earlier cut, or start the new query again in another table",
                 )
+
+
+def no_progress(table: ResultTable, partition: int) -> Unsafe:
+    return Unsafe(
+        f"{table.name} has no progress in partition {partition} yet. Let its collector run, and try again in 10 s"
+    )
 
 
 def has_skipped(partition: Partition) -> bool:

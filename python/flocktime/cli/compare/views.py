@@ -9,9 +9,10 @@ from typing import Final, NamedTuple
 from flocktime._common.errors import short_repr
 from flocktime.cli._shared.console import escaped
 from flocktime.cli.compare._catalogue import StoredView, views_on
+from flocktime.cli.compare.differences import SAME_KEY
 from flocktime.cli.compare.moments import literal, text_of, time_of
 from flocktime.cli.compare.snapshot import Snapshot
-from flocktime.cli.compare.switch import Limit, Unsafe
+from flocktime.cli.compare.switch import Cut, Limit, Unsafe
 from flocktime.cli.compare.tables import COLUMNS, ResultTable, quoted
 
 #: The head of a definition in SQLite, and what PostgreSQL adds to a definition, apart from the qualifiers of columns.
@@ -33,6 +34,8 @@ class Branch(NamedTuple):
     table: str
     after: int | None = None
     until: int | None = None
+    #: A cut per key, which both of its branches contain as the condition ``window_start < cut``.
+    cut_per_key: int | None = None
 
 
 class View(NamedTuple):
@@ -59,7 +62,8 @@ class Views:
 
     def current_cut(self) -> int | None:
         """Return the latest cut at which a view already switches from the old table to the new table."""
-        cuts = [view.branches[-2].until for view in self._views if self._has_switched(view)]
+        branches = [view.branches[-2] for view in self._views if self._has_switched(view)]
+        cuts = [branch.cut_per_key or branch.until for branch in branches]
         return max((cut for cut in cuts if cut is not None), default=None)
 
     def limits(self) -> Iterator[Limit]:
@@ -91,7 +95,7 @@ class Views:
                     + " ".join(view.stored.schema_grants)
                 )
 
-    def statements(self, cut: int) -> str:
+    def statements(self, cut: Cut) -> str:
         """Return the SQL that adds the cut to each plain view, or else creates a view. Raises ``Unsafe``."""
         statements = []
         for view in self._views:
@@ -107,10 +111,8 @@ class Views:
             return "\n".join(statements)
         if any(self._has_earlier_tables(view) for view in self._views):
             # A new view would lack the earlier tables of that complex view.
-            time = literal(cut, self._unit)
-            return escaped(
-                f"-- Take {self._old.sql} WHERE window_end <= {time}, and {self._new.sql} WHERE window_end > {time}."
-            )
+            old = f"{self._old.sql} WHERE {self._before(cut)}"
+            return escaped(f"-- Take {old}, and {' '.join(self._new_rows(cut).splitlines())}.")
         query = self._query([Branch(self._old.name)], {self._old.name: self._old.sql}, ["*"], cut)
         name = self._new.in_same_schema(f"{self._new.name}_view")
         return f"CREATE VIEW {name} AS\n{query};"
@@ -140,13 +142,15 @@ class Views:
         if tables[-2:] != [self._old.name, self._new.name] or self._old.name in tables[:-2]:
             return False
         old, new = view.branches[-2:]
+        if old.cut_per_key is not None:
+            return old.cut_per_key == new.cut_per_key
         return old.until is not None and old.until == new.after
 
     def _up_to_old(self, view: View) -> list[Branch]:
         """Return a view's branches without the branch of the new table, so that a cut can be moved."""
         return view.branches[:-1] if self._has_switched(view) else view.branches
 
-    def _query(self, branches: list[Branch], tables: dict[str, str], columns: list[str], cut: int) -> str:
+    def _query(self, branches: list[Branch], tables: dict[str, str], columns: list[str], cut: Cut) -> str:
         if columns == ["*"]:
             columns = self._old.columns
         if not set(columns) <= set(self._new.columns):
@@ -155,18 +159,35 @@ class Views:
         # ``UNION ALL`` matches columns by position, and a migration may have created them in another order.
         is_usual = columns == self._old.columns == self._new.columns == COLUMNS
         selected = "*" if is_usual and len(branches) == 1 else ", ".join(map(quoted, columns))
-        branches = [*branches[:-1], branches[-1]._replace(until=cut), Branch(self._new.name, after=cut)]
-        tables = tables | {self._new.name: self._new.sql}
-        return "\nUNION ALL\n".join(self._select(selected, tables[branch.table], branch) for branch in branches)
+        # Each branch ends where the next branch begins.
+        cuts = [Cut(branch.after) for branch in branches if branch.after is not None]
+        sources = []
+        for branch, end in zip(branches, [*cuts, cut], strict=True):
+            after = "" if branch.after is None else f"window_end > {literal(branch.after, self._unit)} AND "
+            sources.append(f"{tables[branch.table]} WHERE {after}{self._before(end)}")
+        sources.append(self._new_rows(cut))
+        return "\nUNION ALL\n".join(f"SELECT {selected} FROM {source}" for source in sources)
 
-    def _select(self, selected: str, table: str, branch: Branch) -> str:
-        conditions = []
-        if branch.after is not None:
-            conditions.append(f"window_end > {literal(branch.after, self._unit)}")
-        if branch.until is not None:
-            conditions.append(f"window_end <= {literal(branch.until, self._unit)}")
-        where = f" WHERE {' AND '.join(conditions)}" if conditions else ""
-        return f"SELECT {selected} FROM {table}{where}"
+    def _before(self, cut: Cut) -> str:
+        """Return the condition for the rows that a view takes from the table before a cut."""
+        time = literal(cut.time, self._unit)
+        return f"window_end <= {time}" if cut.last_handover is None else f"window_start < {time}"
+
+    def _new_rows(self, cut: Cut) -> str:
+        """Return the new table with the condition for the rows that a view takes from it."""
+        time = literal(cut.time, self._unit)
+        if cut.last_handover is None:
+            return f"{self._new.sql} WHERE window_end > {time}"
+        # Only the sessions up to the last handover need a lookup in the old table.
+        last = literal(cut.last_handover, self._unit)
+        return (
+            f"{self._new.sql} AS one WHERE window_start >= {time}\n"
+            f"  AND (window_end > {last} OR NOT EXISTS (\n"
+            f"    SELECT 1 FROM {self._old.sql} AS other\n"
+            f"    WHERE {SAME_KEY}\n"
+            f"      AND other.window_start < {time}\n"
+            f"      AND other.window_end > one.window_start AND other.window_end <= {last}))"
+        )
 
     def _parse(self, stored: StoredView) -> View:
         if stored.definition is None:
@@ -177,7 +198,12 @@ class Views:
         for text in re.split(r" UNION (?:ALL )?", query, flags=re.IGNORECASE):
             table, unqualified = _without_qualifiers(text)
             try:
-                branch = Branch(table, self._bound(">", unqualified), self._bound("<=", unqualified))
+                branch = Branch(
+                    table,
+                    after=self._bound("window_end ?>", unqualified),
+                    until=self._bound("window_end ?<=", unqualified),
+                    cut_per_key=self._bound("window_start ?<", unqualified),
+                )
                 plain = _PLAIN.fullmatch(unqualified)
             except (ValueError, ArithmeticError):  # A bound is no time, so a rewrite would lose that condition.
                 branch = Branch(table)
@@ -195,8 +221,8 @@ class Views:
             return View(stored, branches, None)
         return View(stored, branches, columns)
 
-    def _bound(self, operator: str, text: str) -> int | None:
-        if found := re.search(rf"\bwindow_end ?{operator} ?{_TIME}", text, re.IGNORECASE):
+    def _bound(self, comparison: str, text: str) -> int | None:
+        if found := re.search(rf"\b{comparison} ?{_TIME}", text, re.IGNORECASE):
             return time_of(found[1].strip("'"), self._unit)
         return None
 
