@@ -40,8 +40,8 @@ class Trial:
         if self._stops_new:
             history.stop_new_collector()
         answers = self._ask()
-        self._published = {name: {row[0] for row in self._rows(name, "kind <> 'early'")} for name in ("old", "new")}
-        self._early = {row[0] for row in self._rows("new", "kind = 'early'")}
+        self._closed = {row[0] for row in self._rows("old", "kind <> 'early'")}
+        self._stored = {name: {row[0] for row in self._rows(name)} for name in ("old", "new")}
         for _ in range(2):
             history.step(["new"])
         history.finish("new")
@@ -113,12 +113,12 @@ class Trial:
         old = self.history.rules["old"]
         new = self.history.rules["new"]
         vanished = []
-        for window in self._published["old"] - self._published["new"] - self._early:
+        for window in self._closed - self._stored["new"]:
             events = self.truth.new.get(window)
             if window.end <= cut or not events or any(each.arrival >= window.end + new.delay for each in events):
                 continue
             # The last character of a user is its partition.
-            last_end = max(each.end for each in self._published["old"] if each.user[-1] == window.user[-1])
+            last_end = max(each.end for each in self._closed if each.user[-1] == window.user[-1])
             if window.end + new.delay <= last_end + old.delay:
                 vanished.append(window)
         return vanished
@@ -128,8 +128,8 @@ class Trial:
             return True
         if window in self.truth.old or self.history.rules["old"].kind != "session":
             return window in self.truth.old and self._may_be_omitted(window)
-        # If a late event extends a stored session towards a loss, the collector omits the correction, and the earlier row stays.
-        return window in self._published["old"] and any(
+        # If a stored session grows near a loss, the collector omits the correction, and the earlier row stays.
+        return window in self._stored["old"] and any(
             other.user == window.user
             and other.start <= window.start
             and window.end <= other.end
@@ -274,4 +274,13 @@ def test_an_old_session_that_overlaps_an_omitted_new_session(database, monkeypat
     """A cut between the ends of these two sessions would leave their common events out of the view."""
     outcomes = Trial(History(3998686770, database, monkeypatch), database, capsys).play()
     assert any(found["problem"] is None for _, found, _ in outcomes)
+    assert [cut for cut, found, faults in outcomes if faults and found["problem"] is None] == []
+
+
+@pytest.mark.parametrize("database", ["sqlite"], indirect=True)
+def test_a_recreated_topic_that_is_still_empty(database, monkeypatch, capsys):
+    """Both log clocks are 0, as in an unused partition, but the new table lacks events of the earlier topic."""
+    history = History(1390825161, database, monkeypatch)
+    outcomes = Trial(history, database, capsys).play()
+    assert "a recreated topic" in history.features
     assert [cut for cut, found, faults in outcomes if faults and found["problem"] is None] == []

@@ -169,7 +169,9 @@ class Switch(ABC):
         old = self._old.table.partitions[number].details
         new = self._new.table.partitions[number].details
         until_ms = new.gap_until_ms
-        if not new.clock_ms and MILLISECOND * (until_ms - old.idle_ms) <= MOST_BEHIND:
+        # A recreated topic resets the log clock, so the old collector no longer knows the time of the last message.
+        has_forgotten = old.gap_from_ms and not old.clock_ms
+        if not new.clock_ms and not has_forgotten and MILLISECOND * (until_ms - old.idle_ms) <= MOST_BEHIND:
             # The new collector has found the partition empty, but the old collector knows when its last message arrived.
             until_ms = min(until_ms, old.clock_ms)
         if old.loss_ms:
