@@ -208,9 +208,7 @@ class Scanned(Panes):
             self._plan_close(number)
 
     def retime(self, earlier: Panes, clock: Any) -> None:
-        """Keep the windows closed that the saved ``max_delay`` has closed. The next record or tick closes those that are due."""
-        if clock != BEFORE_ALL:
-            self._open_from = max(self._open_from, int((clock - earlier.delay) // self.step))
+        """Do nothing, because ``restore`` has set the timers. The next record or tick closes the windows that are due."""
 
 
 def _place_in_batch(outcome: Pane | Aside) -> tuple[Any, ...]:

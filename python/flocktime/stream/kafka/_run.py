@@ -50,7 +50,7 @@ class PartitionRun:
         if query._scan:
             raise ValueError(
                 "a scan cannot run on Kafka, because Kafka stores only offsets, from which a restart cannot rebuild the states. "
-                "Run the scan on Redis, or keep the states in your database: see docs/guide/state.md"
+                "Run the scan on Redis, or store the results of a window query, and add them up in SQL"
             )
         self.number = number
         self.position = start.offset
