@@ -18,10 +18,11 @@ from statistics import median
 from time import process_time
 from typing import Any, NamedTuple
 
-import flocktime.stream as fs
 from benches.common import command
 from benches.comparison.stream.contestants import DELAY_MS, EPOCH
 from tests.campaigns.common.figures import Table
+
+import flocktime.stream as fs
 
 Event = dict[str, Any]
 KEYS = (10, 100_000)

@@ -23,6 +23,7 @@ KAFKA_PROGRAMS = {"java": "apt-get install default-jre-headless", "mvn": "apt-ge
 #: The programs that each page needs, with their source.
 PROGRAMS = {
     "conditions": {},
+    "state": {},
     "parts": POSTGRES_PROGRAMS | REDIS_PROGRAMS,
     "distance": POSTGRES_PROGRAMS | REDIS_PROGRAMS | KAFKA_PROGRAMS,
     "engines": POSTGRES_PROGRAMS | KAFKA_PROGRAMS,

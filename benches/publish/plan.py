@@ -70,6 +70,7 @@ PAGES = {
         ),
         "at rest": Job(GIL, "benches at_rest"),
     },
+    "state": {"scan": Job(ENGINES, "benches comparison.scan")},
     "engines": {
         "windows": Job(ENGINES, "benches comparison.stream"),
         "nexmark": Job(ENGINES, "benches comparison.nexmark --turns 5"),

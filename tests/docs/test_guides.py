@@ -14,7 +14,7 @@ from tests.repository import ROOT
 
 GUIDES = ["clock", "flock", "events", "order", "streams", "pipeline"]
 #: The pages that continue a guide.
-SEQUELS = {"pipeline": ["guide/pipeline-queries.md", "operations/pipeline.md"]}
+SEQUELS = {"streams": ["guide/state.md"], "pipeline": ["guide/pipeline-queries.md", "operations/pipeline.md"]}
 #: The site cuts off or wraps longer lines.
 MOST_COLUMNS = 85
 

@@ -1,7 +1,6 @@
 """The recipes that need no server."""
 
 import pickle
-from collections import Counter
 
 import pytest
 
@@ -66,24 +65,14 @@ def test_a_wrong_lookup_has_a_flag(histories, stalled):
             assert not wrong
 
 
-@pytest.mark.parametrize("stalled", ["teas", "coffees"])
-def test_a_wrong_sum_has_doubtful_orders(histories, stalled):
-    """A feed of prices stalls. The catalogue services have fast clocks, and the checkout services have slow clocks."""
-    changes = ("fs.Session(60)", "fs.Tumbling(1)"), ("in_order(shop)", "()")
-    names = {"fs": fs, "EventBuffer": EventBuffer, "with_prices": recipes.with_prices()}
-    revenue = recipe(recipes.GUIDE, "revenue =", *changes, **names)["revenue"]
-    for history in histories(stalled=stalled):
-        prices = oracle.prices(history.events)
-        expected = Counter()
-        for event in history.events:
-            if event["kind"] == "order":
-                second = Timestamp.from_str(event["flocktime"]).to_datetime().replace(microsecond=0)
-                expected[second] += prices[event["id"]] or 0
-        panes = list(revenue.start(stamped=True).panes(recipes.with_prices()(history.merged(), {})))
-        wrong = [pane for pane in panes if (pane.value["cents"] or 0) != expected[pane.start]]
-        assert wrong
-        assert all(pane.value["doubtful"] for pane in wrong)
-        assert any(not pane.value["doubtful"] for pane in panes)
+def test_a_scan_gives_the_prices_of_an_as_of_join(histories):
+    """The guide to states has this recipe. The events arrive in the reverse of their causal order."""
+    names = {"Clock": Clock, "SkewedSource": SkewedSource, "stream": fs.Stream(time="flocktime")}
+    query = recipe("guide/state.md", "def with_price(", **names)["prices"]
+    for history in histories():
+        events = [event for event in reversed(history.events) if event["kind"] in ("price", "order")]
+        found = {order["id"]: order["cents"] for pane in query.run(events) for order in pane.value["outputs"]}
+        assert found == oracle.prices(history.events)
 
 
 @pytest.mark.parametrize("stalled", [None, "payments"])
