@@ -61,6 +61,9 @@ class Deployment(ExitStack):
         # Kafka's commit guard waits for a usable event after each start.
         self.source.send(self._events.take(150) + self._events.usable())
 
+    def trim(self):
+        """A subclass can delete the events that neither a restart nor the next backup needs."""
+
     def catch_up(self):
         self._until(lambda: sum(records for records, _, _ in self.database.counts()) == len(self._events.all))
 
@@ -101,6 +104,7 @@ def survive_accidents(deployment, rounds):
     accidents = ["kill", "stop", "freeze", "restore"] * rounds
     deployment.random.shuffle(accidents)
     for accident in accidents:
+        deployment.trim()
         with database.connection.transaction():
             database.sql("SET TRANSACTION ISOLATION LEVEL REPEATABLE READ")
             backup = database.back_up()

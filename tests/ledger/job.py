@@ -4,6 +4,7 @@ import json
 import os
 import sys
 from functools import partial
+from importlib import import_module
 from pathlib import Path
 from unittest.mock import patch
 
@@ -30,7 +31,8 @@ def collect(database, source, journal):
         from tests.redis_streams.server import connect
 
         client = connect(source["url"], client_name=str(os.getpid()))
-        panes = results(QUERY, client, "events", name="ledger", retention=None, **options)
+        chosen = import_module("tests.ledger.scanning").QUERY if source.get("is_scan") else QUERY
+        panes = results(chosen, client, "events", name="ledger", retention=None, **options)
     fs.Table(database, "results").follow(panes)
 
 

@@ -16,7 +16,7 @@ from flocktime.stream.redis._entries import Batch, Entry, is_failed_step, with_i
 from flocktime.stream.redis._lease import Lease
 from flocktime.stream.redis._replay import Replay
 from flocktime.stream.redis._resent import refuse_if_withheld
-from flocktime.stream.redis._scan_gaps import check_beginning
+from flocktime.stream.redis._scan_gaps import check_losses
 from flocktime.stream.redis._steps import Steps
 
 #: Returns the entry that an aside's record came from, or ``None`` if the aside has no record, or its entry is no longer known.
@@ -73,7 +73,8 @@ class CallerSink:
 
     def resume(self, abandoned: Engine) -> Steps[tuple[Engine, StreamPosition]]:
         engine, reached = yield from self._checkpoints.load()
-        yield from check_beginning(self._lease, engine, reached, self._checkpoints.latest)
+        yield from check_losses(self._lease, engine, reached, self._checkpoints.furthest)
+        self._checkpoints.furthest = StreamPosition()
         self._replay.begin(abandoned.windows, engine.windows)
         return engine, reached
 
@@ -96,7 +97,13 @@ class CallerSink:
                 refuse_if_bad(with_id(with_record(outcome, entry), entry))
                 refuse_if_withheld(outcome, entry)
             elif is_failed_step(outcome):
-                refuse_if_bad(outcome._replace(position=None))  # That position is not the id of an entry.
+                try:
+                    refuse_if_bad(outcome._replace(position=None))  # That position is not the id of an entry.
+                except ValueError as error:
+                    error.add_note(
+                        "A new filter misses a record that already waits in the checkpoint: correct step instead"
+                    )
+                    raise
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
         return self._replay.link(outcome) if isinstance(outcome, Pane) else None
