@@ -233,6 +233,13 @@ def test_since_applies_only_to_the_first_start():
     assert (run.report().records, run.report().counted) == (4, 3)
 
 
+def test_a_corrected_initial_reaches_the_keys_without_a_state():
+    """One key's record has failed, and the other key's record is still waiting."""
+    run = totals(initial=None).start()
+    assert asides(run.feed([event(1, "a"), event(9, "b")]))
+    assert outputs(complete(totals(initial=0).start(state=run.save()), [event(10, "a")])) == [1, 1]
+
+
 def test_a_restored_scan_may_change_its_step_and_its_limits(caplog):
     """A window that has closed stays closed."""
     run = totals().start()

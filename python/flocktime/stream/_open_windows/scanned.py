@@ -23,6 +23,8 @@ _stamp_of: Final = itemgetter(1)
 _SWEEPS: Final = 8
 #: A batch keeps all its records in the slice with this number. Each state is then unpickled once, instead of once per window.
 _WHOLE_BATCH: Final = 0
+#: The carried timestamp of a key whose state includes no record yet. A restored run gives that key the current ``initial``.
+_NEVER_STEPPED: Final = -1
 
 
 class Scanned(Panes):
@@ -82,7 +84,7 @@ class Scanned(Panes):
                 self._accepting.add(number)
         entries = self.slices[number].setdefault(key, [])
         if is_new:
-            self._carried[key] = time, 0, self._stepper.initial
+            self._carried[key] = time, _NEVER_STEPPED, self._stepper.initial
             self.open += 1
         entries += (entry,)
         self.records += 1
@@ -197,7 +199,8 @@ class Scanned(Panes):
         }
 
     def restore(self, data: dict[str, Any]) -> None:
-        self._carried = {key: (time, stamp, packed(state)) for key, time, stamp, state in data["states"]}
+        for key, time, stamp, state in data["states"]:
+            self._carried[key] = time, stamp, self._stepper.initial if stamp == _NEVER_STEPPED else packed(state)
         self.open = len(self._carried)
         self.slices = data["entries"]
         self._open_from = data["open_from"]
