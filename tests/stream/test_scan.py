@@ -8,6 +8,7 @@ from collections import defaultdict
 from copy import deepcopy
 from dataclasses import dataclass
 from datetime import UTC, datetime
+from types import MappingProxyType
 
 import pytest
 
@@ -121,6 +122,39 @@ def test_a_retry_sees_the_record_as_it_came(wrap):
     found = complete(fs.Stream(time=lambda _: 1, unit="s").scan(take_items, initial=[], expire=None).start(), records)
     assert outputs(found) == [[1], [1, 2]]
     assert records == [wrap([1]), wrap([]), wrap([2])]
+
+
+@pytest.mark.parametrize("stream", [BATCH, LIVE])
+@pytest.mark.parametrize("is_nested", [False, True])
+def test_a_source_may_reuse_its_record(stream, is_nested):
+    """The step sees each record as it was when the scan read it, although the record has waited since."""
+
+    def read():
+        record = event(1, sale={}) if is_nested else event(1)
+        for cents in 1, 10, 100:
+            record.get("sale", record)["cents"] = cents
+            yield record
+
+    query = stream.scan(lambda total, record: add(total, record.get("sale", record)), initial=0, expire=None)
+    assert outputs(query.run(read())) == [1, 11, 111]
+
+
+def test_a_record_that_cannot_be_copied_is_bad():
+    """The error names the remedy, and the other records are counted."""
+    found = complete(totals().start(), [event(1), MappingProxyType(event(1)), event(2)])
+    [aside] = asides(found)
+    assert (aside.position, aside.reason) == (1, "bad")
+    assert "pass a dict" in str(aside.error)
+    assert outputs(found) == [1, 2]
+
+
+@pytest.mark.parametrize("aside", [None, lambda _: None])
+def test_the_remedy_for_a_failed_step_names_the_step(aside):
+    """The usual advice, to convert a column, does not help if ``initial`` is missing."""
+    with pytest.raises(ValueError, match=r"NoneType.*check that step accepts.*initial"):
+        list(totals(BATCH, initial=None).run([event(1)], aside=aside))
+    with pytest.raises(ValueError, match=r"cnets.*check that step accepts.*That record has 'at'"):
+        list(BATCH.scan(lambda _, record: record["cnets"], expire=None).run([event(1)], aside=aside))
 
 
 def test_rows_of_sqlite_are_records():
@@ -278,6 +312,7 @@ async def asynchronous(state, _record):
         ({"step": "cents"}, "step must be an ordinary function"),
         ({"initial": list}, "initial must be a state"),
         ({"initial": defaultdict(lambda: 0)}, "initial cannot be pickled"),
+        ({"initial": object()}, "initial cannot be a sentinel"),
         ({"expire": 0}, "expire must be from"),
         ({"every": 0}, "every must be from"),
         ({"since": datetime(2027, 1, 1, tzinfo=UTC)}, "is not a number"),

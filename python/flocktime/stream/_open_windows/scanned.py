@@ -12,7 +12,7 @@ from typing import Any, Final
 from flocktime._backend import Timestamp
 from flocktime.stream._definition import WindowedDefinition
 from flocktime.stream._open_windows.base import Panes, new_tuple
-from flocktime.stream._open_windows.stepping import Carried, Entry, Rejection, Stepper, packed, unpacked
+from flocktime.stream._open_windows.stepping import Carried, Entry, Rejection, Stepper, entry_for, packed, unpacked
 from flocktime.stream.folds import Folding
 from flocktime.stream.folds._scan import Scan
 from flocktime.stream.outcomes import Aside, Pane
@@ -57,8 +57,8 @@ class Scanned(Panes):
         self.due = self._sweep_at
 
     def add(self, record: Any, time: Any, number: Any, key: Any, clock: Any, stamp: Timestamp | None = None) -> None:  # noqa: PLR0917
-        """Let a record wait in its window, or set ``missed``. If the time or the key causes an exception, nothing changes."""
-        entry = time, stamp.to_int() if stamp else 0, self.records, record
+        """Let a record wait in its window, or set ``missed``. If an exception occurs, nothing changes."""
+        entry = entry_for(record, time, stamp, self.records)
         if number in self._accepting and (entries := self.slices[number].get(key)):  # the fast path
             entries += (entry,)
             self.records += 1
@@ -156,7 +156,7 @@ class Scanned(Panes):
                 None,
                 error,
             )
-            for (time, _, position, record), error in rejected
+            for (time, _, position, record, _), error in rejected
         ]
         bad = [each for each in asides if each.reason == "bad"]
         late_count, bad_count = len(asides) - len(bad), len(bad)

@@ -13,14 +13,15 @@ from pickle import dumps, loads
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
-from flocktime._common.errors import short_repr
+from flocktime._common.errors import error_line, short_repr
 from flocktime._common.interrupts import raise_interrupt
 from flocktime.stream.folds._copies import SCALARS
 from flocktime.stream.folds._scan import Scan
 from flocktime.stream.times import AFTER_ALL, Microseconds
 
-#: A waiting record: its event time in ticks, its timestamp as an integer or 0, its position in the input, and the record.
-Entry = tuple[Any, int, int, Any]
+#: A waiting record: its event time in ticks, its timestamp as an integer or 0, its position in the input, a copy of the
+#: record, and whether that copy is a dictionary of immutable values.
+Entry = tuple[Any, int, int, Any, bool]
 #: What a key carries to its next window: the time and the timestamp of its latest record, and the result of ``packed``.
 Carried = tuple[Any, int, Any]
 #: A record that is not in the state, and the exception. The exception is ``None`` if the record came too late.
@@ -53,6 +54,24 @@ def _copied(value: Any) -> Any:
     return deepcopy(value)
 
 
+def entry_for(record: Any, time: Any, stamp: Timestamp | None, position: int) -> Entry:
+    """Copy a record that will wait, because its source may reuse the object for the next record."""
+    number = stamp.to_int() if stamp else 0
+    if type(record) is dict:
+        for value in record.values():  # For a few fields, a loop is faster than issuperset().
+            if type(value) not in _IMMUTABLE:
+                break
+        else:
+            return time, number, position, record.copy(), True
+    try:
+        return time, number, position, _copied(record), False
+    except Exception as error:
+        raise_interrupt(error)
+        raise ValueError(
+            f"a scan cannot copy this record ({error_line(repr(error))}), so pass a dict of standard values instead"
+        ) from error
+
+
 class _Overtaken(Exception):
     """The state already includes a record of a higher epoch, whose physical time is earlier."""
 
@@ -82,13 +101,13 @@ class Stepper:
         outputs, times = [], []
         try:
             state = unpacked(state)
-            for time, stamp, _, record in entries:
+            for time, stamp, _, record, is_flat in entries:
                 if 0 < stamp < latest_stamp:
                     raise _Overtaken
                 if time - latest_time >= idle_limit and self.has_expired(latest_time, time):
                     state = unpacked(self.initial)
                 latest_time, latest_stamp = time, stamp
-                returned = step(state, _copied(record))
+                returned = step(state, record.copy() if is_flat else _copied(record))
                 if not isinstance(returned, tuple) or len(returned) != 2:
                     raise TypeError(
                         f"step must return a tuple of the new state and an output or None, not {short_repr(returned)}"
@@ -96,7 +115,8 @@ class Stepper:
                 state, output = returned
                 if output is not None:
                     # An output may contain a part of the state, which the next step modifies.
-                    outputs.append(output if type(state) in _UNPACKED else _copied(output))
+                    needs_copy = type(output) not in _IMMUTABLE and type(state) not in _UNPACKED
+                    outputs.append(_copied(output) if needs_copy else output)
                     times.append(time)
             return (latest_time, latest_stamp, packed(state)), outputs, times, []
         except Exception as error:

@@ -45,6 +45,11 @@ def pickled_initial(initial: Any) -> bytes:
         raise TypeError(
             f"initial must be a state, such as {{}}, not the callable {short_repr(initial)}. Each key gets its own copy"
         )
+    if type(initial) is object:
+        raise TypeError(
+            "initial cannot be a sentinel from object(), because each key gets a copy, which is another object. "
+            "Use None, or a member of an Enum"
+        )
     try:
         return pickle.dumps(initial)
     except Exception as error:
