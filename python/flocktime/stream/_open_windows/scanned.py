@@ -18,6 +18,7 @@ from flocktime.stream.folds._scan import Scan
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 
+_time_of: Final = itemgetter(0)
 _stamp_of: Final = itemgetter(1)
 #: Expired states are deleted this often during one period of ``expire``.
 _SWEEPS: Final = 8
@@ -121,7 +122,7 @@ class Scanned(Panes):
         advance, states, outcomes = self._stepper.advance, self._carried, self.outcomes
         for key, entries in self.slices.get(number, {}).items():
             if len(entries) > 1:
-                entries.sort(key=_stamp_of if all(map(_stamp_of, entries)) else None)
+                _sort(entries)
             elif not entries:
                 continue
             carried, outputs, times, rejected = advance(states[key], entries)
@@ -212,6 +213,14 @@ class Scanned(Panes):
 
     def retime(self, earlier: Panes, clock: Any) -> None:
         """Do nothing, because ``restore`` has set the timers. The next record or tick closes the windows that are due."""
+
+
+def _sort(entries: list[Entry]) -> None:
+    """Sort by timestamp. If some records have none, sort by time, and let the timestamps and then the arrivals break ties."""
+    if any(map(_stamp_of, entries)):
+        entries.sort(key=_stamp_of)
+    if not _stamp_of(entries[0]):
+        entries.sort(key=_time_of)
 
 
 def _place_in_batch(outcome: Pane | Aside) -> tuple[Any, ...]:
