@@ -72,8 +72,8 @@ RACES = {
     ),
     "the feed registers without its lock": Race(
         file="web/feed.py",
-        right="            self._wakers.add(wake)",
-        wrong="        self._wakers.add(wake)",
+        right="                waiters = self._waiters_in(loop)",
+        wrong="        waiters = None if found else self._waiters_in(loop)",
         topic="web_feeds",
         scenario="plain: read publish",
         fault="an event is not delivered",

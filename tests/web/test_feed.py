@@ -123,7 +123,7 @@ def test_memory_is_bounded() -> None:
         feed.publish([(event[0], "x" * sizes.randint(0, 65_000))])
         assert sum(map(len, feed._messages)) == feed._bytes <= 1 << 20
     assert feed._bytes > (1 << 20) - 66_000
-    assert len(read(feed)) == len(feed._messages)
+    assert len(read(feed)) == len(feed._messages) - feed._oldest
 
 
 def test_what_json_cannot_write_becomes_text_or_null() -> None:
@@ -311,3 +311,38 @@ def test_publishing_wakes_readers(monkeypatch: pytest.MonkeyPatch) -> None:
     assert all(entries == found[0] for entries in found)
     assert sorted(values(found[0])) == sorted(list(range(100)) * 4)
     assert not feed._wakers
+
+
+def test_a_full_feed_keeps_exactly_its_latest_events() -> None:
+    """After each eviction, a reader resumes from any event that is left, and a reader that is further behind gets a gap."""
+    feed, events = EventFeed(capacity=5), numbered(30)
+    for count, event in enumerate(events, 1):
+        feed.publish([event])
+        oldest = max(0, count - 5)
+        assert len(feed._messages) <= 10
+        for last in range(count):
+            expected = ["gap"] if last < oldest - 1 else []
+            expected += range(max(last + 1, oldest), count)
+            assert values(read(feed, events[last][0].to_hex())) == expected
+
+
+def test_readers_of_one_loop_share_a_wakeup(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A thread wakes 50 readers with one call, and a reader that has disconnected does not affect the others."""
+    monkeypatch.setattr(module, "SILENCE_S", 60)
+    feed, calls = EventFeed(), []
+
+    async def main() -> list[tuple[bytes, bytes]]:
+        loop = asyncio.get_running_loop()
+        call = loop.call_soon_threadsafe
+        monkeypatch.setattr(loop, "call_soon_threadsafe", lambda *arguments: calls.append(call(*arguments)))
+        first, *others = [asyncio.create_task(feed._next(b"")) for _ in range(51)]
+        await asyncio.sleep(0)
+        first.cancel()
+        await asyncio.wait([first])
+        publisher = threading.Thread(target=feed.publish, args=(numbered(1),))
+        publisher.start()
+        publisher.join()
+        return await asyncio.gather(*others)
+
+    assert [values(parsed(messages.decode())) for messages, _ in asyncio.run(main())] == [[0]] * 50
+    assert len(calls) == 1

@@ -10,10 +10,10 @@ import signal
 import time
 from bisect import bisect_right
 from collections import OrderedDict
-from collections.abc import AsyncIterator, Callable, Iterable, Mapping
-from functools import cache, partial
+from collections.abc import AsyncIterator, Iterable, Mapping
+from functools import cache
 from types import MappingProxyType
-from typing import Any, ClassVar, Final, NamedTuple
+from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import integer
@@ -21,7 +21,6 @@ from flocktime._common.errors import error_line, short_repr
 from flocktime._common.fork_lock import fork_safe_lock
 from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
-from flocktime.events.waiting import wake_task
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.web._positions import (
     START,
@@ -37,11 +36,15 @@ from flocktime.web._positions import (
     watermark_id,
     without_epoch,
 )
+from flocktime.web._waiters import Waiters
 from flocktime.web.messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
+
+if TYPE_CHECKING:
+    from asyncio import AbstractEventLoop
 
 #: How many bytes a reader is sent at once, unless one event has more. Middleware may hold so much if the reader stops.
 CHUNK: Final = 1 << 12
-#: After so many seconds without an event, a reader gets the watermark, which also shows that the connection works.
+#: After at most so many seconds without an event, a reader gets the watermark, which also shows that the connection works.
 SILENCE_S: Final = 1.0
 #: A response that is not endless ends after this many seconds, because a worker that restarts waits for its responses.
 RESPONSE_S: Final = 10.0
@@ -51,6 +54,8 @@ MAX_LEAD_US: Final = 60_000_000
 MAX_LAG_US: Final = 1_000_000
 #: Refused events are logged once in this time.
 WARNING_S: Final = 60.0
+#: The readers of a feed check once in this many seconds whether the server is stopping. A check costs as much as a delivery.
+STOP_CHECK_S: Final = 0.05
 
 
 #: For all feeds. A signal handler may fork while its thread holds the lock.
@@ -97,6 +102,8 @@ class EventFeed:
         self._capacity = integer("capacity", capacity, 1, 1_000_000)
         self._max_bytes = integer("max_bytes", max_bytes, 1 << 20, 1 << 30)
         self._messages: list[bytes] = []
+        #: The index of the oldest message. The entries before it were evicted, and are empty.
+        self._oldest = 0
         self._bytes = 0
         #: All events after this position are in ``_messages``. Empty: nothing was published yet.
         self._floor = b""
@@ -110,7 +117,9 @@ class EventFeed:
         self._latest = b""
         #: Whether ``_latest`` follows the time, also without events.
         self._has_watermark = False
-        self._wakers: set[Callable[[], object]] = set()
+        self._wakers: dict[AbstractEventLoop, Waiters] = {}
+        #: When a reader next checks whether the server is stopping.
+        self._stop_check_s = 0.0
         #: The number of refused events that no warning has counted yet, and why the first was refused.
         self._refused, self._reason = 0, ""
         self._warned_s = -WARNING_S
@@ -152,7 +161,7 @@ class EventFeed:
                 stamped.append((event, _position(event[0]), _content(event[1])))
             else:
                 raise TypeError(f"events must be pairs (Timestamp, event), panes or asides, got {short_repr(event)}")
-        wakers: set[Callable[[], object]] = set()
+        wakers: dict[AbstractEventLoop, Waiters] = {}
         with _lock:
             complete = b""
             if watermark is not None and watermark != Timestamp.MAX:  # of a closed buffer; the service may restart
@@ -169,8 +178,8 @@ class EventFeed:
             warning = self._warning(refused)
             if stamped or results:
                 wakers, self._wakers = self._wakers, wakers
-        for wake in wakers:
-            wake()
+        for waiters in wakers.values():
+            waiters.wake()
         if warning:
             logger().warning("%s", warning)  # without the lock, because a log handler may wait for another thread
 
@@ -262,7 +271,7 @@ class EventFeed:
         """Whether the log contains an event with this timestamp and content."""
         if (own, hash(lines)) in self._late:
             return True
-        end = bisect_right(self._messages, own, key=id_of)
+        end = self._index_after(own)
         return end > 0 and isinstance(lines, bytes) and self._messages[end - 1] == message(own, lines)
 
     def _append(self, text: bytes) -> None:
@@ -283,16 +292,19 @@ class EventFeed:
         return without_epoch(later(newest, MAX_LEAD_US))
 
     def _limit_memory(self) -> None:
-        count = 0
-        while self._bytes > self._max_bytes or len(self._messages) - count > self._capacity:
-            self._bytes -= len(self._messages[count])
-            count += 1
-        if count:
-            self._floor = id_of(self._messages[count - 1])
-            del self._messages[:count]
+        while self._bytes > self._max_bytes or len(self._messages) - self._oldest > self._capacity:
+            evicted = self._messages[self._oldest]
+            self._bytes -= len(evicted)
+            self._messages[self._oldest] = b""
+            self._oldest += 1
+            self._floor = id_of(evicted)
             self._has_evicted = True
-            while self._late and next(iter(self._late.values())) <= self._floor:
-                self._late.popitem(last=False)
+        while self._late and next(iter(self._late.values())) <= self._floor:
+            self._late.popitem(last=False)
+        # Deleting from the start of a list moves all other entries, so it waits until half of the entries are empty.
+        if 2 * self._oldest > len(self._messages):
+            del self._messages[: self._oldest]
+            self._oldest = 0
 
     # For readers. A new one, which wants all events that are here, has the position ``b""``.
 
@@ -301,30 +313,38 @@ class EventFeed:
         import asyncio  # as in `wait_async`
 
         loop = asyncio.get_running_loop()
-        waker: asyncio.Future[None] = loop.create_future()
-        wake = partial(wake_task, loop, waker)
         with _lock:
-            if found := self._take(after):
-                return found
-            after = after or self._floor or START  # from now on, a new reader can miss events too
-            if after > self._latest > b"" and not isinstance(after, Unverified):
-                after = Unverified(after)
-            self._wakers.add(wake)
+            found = self._take(after)
+            if not found:
+                after = after or self._floor or START  # from now on, a new reader can miss events too
+                if after > self._latest > b"" and not isinstance(after, Unverified):
+                    after = Unverified(after)
+                waiters = self._waiters_in(loop)
+        if found:
+            await asyncio.sleep(0)  # A reader with a backlog never waits, so other requests have their turn here.
+            return found
         try:
-            await asyncio.wait((waker,), timeout=SILENCE_S)
+            await waiters.wait()
         finally:
-            waker.cancel()
             with _lock:
-                self._wakers.discard(wake)
+                if waiters.is_empty and self._wakers.get(loop) is waiters:
+                    del self._wakers[loop]
         with _lock:
             return self._take(after) or self._silence(after)
+
+    def _waiters_in(self, loop: AbstractEventLoop) -> Waiters:
+        """The group of the loop's readers that the next event will wake."""
+        waiters = self._wakers.get(loop)
+        if waiters is None or not waiters.is_open:
+            waiters = self._wakers[loop] = Waiters(loop, SILENCE_S)
+        return waiters
 
     def _take(self, after: bytes) -> tuple[bytes, bytes] | None:
         if not self._latest:
             return None
         if not after or (after == START and not self._has_evicted):
             after = self._floor
-        first = bisect_right(self._messages, after, key=id_of)
+        first = self._index_after(after)
         needs_proof = (isinstance(after, Unverified) or is_watermark(after)) and after <= self._latest
         # The reader may have received a gap that this gap has replaced.
         is_before_gap = first < len(self._messages) and id_of(self._messages[first]) == self._last_gap
@@ -332,9 +352,10 @@ class EventFeed:
         if is_foreign and after > self._floor:
             self._has_rival = True
         missed = b""
-        if is_foreign or not self._floor <= after <= self._reachable():
+        is_unreachable = after > self._latest and after > self._reachable()
+        if is_foreign or is_unreachable or after < self._floor:
             # The oldest events go with the gap. They may be dropped before the next read, which would be a gap again.
-            missed, first = gap(after, self._floor), 0
+            missed, first = gap(after, self._floor), self._oldest
         last, size = first, len(missed)
         while last < len(self._messages) and (last == first or size + len(self._messages[last]) <= CHUNK):
             size += len(self._messages[last])
@@ -343,8 +364,16 @@ class EventFeed:
             return (missed, self._floor) if missed else None
         return missed + b"".join(self._messages[first:last]), id_of(self._messages[last - 1])
 
+    def _index_after(self, position: bytes) -> int:
+        """The index of the first message after a position. Most readers are at the end, and need no search."""
+        end = len(self._messages)
+        for index in (end, end - 1):
+            if index <= self._oldest or id_of(self._messages[index - 1]) <= position:
+                return index
+        return bisect_right(self._messages, position, self._oldest, key=id_of)
+
     def _id_before(self, index: int) -> bytes:
-        return id_of(self._messages[index - 1]) if index else self._floor
+        return id_of(self._messages[index - 1]) if index > self._oldest else self._floor
 
     def _reachable(self) -> bytes:
         """The last position that a replica may have issued already. One beyond it comes from a clock that was set back."""
@@ -356,6 +385,15 @@ class EventFeed:
             return COMMENT, after
         position = watermark_id(self._latest, self._id_before(len(self._messages)))
         return message(position, WATERMARK), position
+
+    def _must_close(self, now_s: float) -> bool:
+        """Whether all responses must end. A negative answer is reused for ``STOP_CHECK_S``."""
+        if now_s < self._stop_check_s:
+            return False
+        if _is_stopping():
+            return True
+        self._stop_check_s = now_s + STOP_CHECK_S
+        return False
 
     def _closing(self, after: bytes, *, has_waited: bool) -> bytes:
         """The last messages of a response. There is always one, because clients back off after an empty response."""
@@ -393,18 +431,16 @@ class _Body(AsyncIterator[bytes]):
         self._has_ended = False
 
     async def __anext__(self) -> bytes:
-        import asyncio  # as in `wait_async`
-
         if self._has_ended:
             raise StopAsyncIteration
         if self._end_s is None:
             self._end_s = monotonic() + RESPONSE_S
             return OPENING
-        await asyncio.sleep(0)  # with a backlog nothing waits, so other requests have their turn here
-        if _is_stopping():
+        now_s = monotonic()
+        if self._feed._must_close(now_s):
             self._has_ended = True
             return self._feed._closing(self._after, has_waited=False)
-        if monotonic() >= self._end_s:
+        if now_s >= self._end_s:
             if not self._is_endless:
                 self._has_ended = True
                 return self._feed._closing(self._after, has_waited=True) + RECONNECT

@@ -18,7 +18,7 @@ def scenarios():
 class Feed(World):
     """A ``small`` feed keeps one event, so it may report a gap instead of delivering all events."""
 
-    files = ("web/feed", "events/waiting")
+    files = ("web/feed", "web/_waiters", "events/waiting")
 
     def __init__(self, run, setting):
         super().__init__(run, setting)
