@@ -33,6 +33,8 @@ import flocktime.stream as fs
 KEYS = 100
 PANES_PER_COMMIT = {"single panes": 1, f"lists of {KEYS}": KEYS}
 MAX_GROWTH = 1.3
+#: The limits for the cost relative to the upsert.
+MAX_COST = {f"PostgreSQL, lists of {KEYS}": 1}
 UPSERT = """
     INSERT INTO {table} (key, key_id, window_start, window_end, value, kind, partition, epoch, revision, run)
     VALUES ({parameters}, 'on-time', 0, 0, 0, 'own:benchmark')
@@ -135,7 +137,8 @@ def measure(report: figures.Table, database: Database, history: int, turns: int)
             label = f"{database.name}, {form}"
             report.add(f"{label}: Table", 1 / median(turn["small"] for turn in times), "panes/s")
             report.add(f"{label}: plain upsert", 1 / median(turn["plain"] for turn in times), "panes/s")
-            report.add(f"{label}: cost relative to the upsert", median(turn["small"] / turn["plain"] for turn in times))
+            cost = median(turn["small"] / turn["plain"] for turn in times)
+            report.add(f"{label}: cost relative to the upsert", cost, most=MAX_COST.get(label))
             for grown in "keys", "history":
                 growth = median(turn[grown] / turn["small"] for turn in times)
                 report.add(f"{label}: cost with ten times the {grown}", growth, most=MAX_GROWTH)
