@@ -10,6 +10,8 @@ from flocktime.stream.columns import EXACT
 
 #: The context in which a mean is divided. Its precision is twice that of a float.
 _DIVISION: Final = Context(prec=34)
+#: A constant, because building this union for each record takes as long as the addition.
+_EXACT_TYPES: Final = Decimal | int
 
 
 class TextTotal(Decimal):
@@ -21,7 +23,7 @@ class TextTotal(Decimal):
         """Add a number. A float counts as the decimal that it prints as."""
         if type(other) is float and math.isfinite(other):
             other = Decimal(repr(other))
-        if isinstance(other, Decimal | int):
+        if isinstance(other, _EXACT_TYPES):
             return TextTotal(EXACT.add(self, other))
         return float(self) + other
 
