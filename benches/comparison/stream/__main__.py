@@ -20,7 +20,7 @@ from typing import TYPE_CHECKING, Any
 
 from benches.common import command
 from benches.comparison.pins import check_engines
-from benches.comparison.stream import percentiles
+from benches.comparison.stream import percentiles, rankings
 from benches.comparison.stream.contestants import CONTESTANTS, DELAY_MS, SECOND_MS, milliseconds
 from tests.campaigns.common.figures import Table
 
@@ -58,6 +58,7 @@ def measure(events: int, turns: int, seed: int) -> Table:
         differing, total = differences(run, events // 5, seed)
         table.add("  results that differ between replays", 100 * differing / total, "%")
     table.add("p95 per minute: flocktime relative to Bytewax", percentile_ratio(events, turns, seed), "x")
+    table.add("sliding top 3: flocktime relative to Bytewax", ranking_ratio(events, turns, seed), "x", most=0.75)
     return table
 
 
@@ -118,6 +119,21 @@ def percentile_ratio(count: int, turns: int, seed: int) -> float:
         ratios.append((middle - start) / (process_time() - middle))
         if ours.keys() != theirs.keys() or not all(isclose(ours[window], theirs[window]) for window in ours):
             raise RuntimeError("the percentiles differ. Bytewax drops events if the machine is too busy")
+    return median(ratios)
+
+
+def ranking_ratio(count: int, turns: int, seed: int) -> float:
+    """The processor time of flocktime for the third job, relative to Bytewax. Both must get the same results."""
+    events, ratios = make_events(count, seed, upcoming_ms()), []
+    for _ in range(turns):
+        gc.collect()
+        start = process_time()
+        ours = rankings.flocktime(events)
+        middle = process_time()
+        theirs = rankings.bytewax(events, BATCH)
+        ratios.append((middle - start) / (process_time() - middle))
+        if ours != theirs:
+            raise RuntimeError("the rankings differ")
     return median(ratios)
 
 
