@@ -1,10 +1,11 @@
-"""What replicated rows cost: for each write, for a batch from a large table, and for writers beside a reader.
+"""What replicated rows cost: for each write, for a pull, for a batch from a large table, and for writers beside a reader.
 
 Takes 4 min. Needs PostgreSQL.
 """
 
 from __future__ import annotations
 
+import json
 import sys
 import time
 import tracemalloc
@@ -15,12 +16,13 @@ from typing import TYPE_CHECKING, Any
 
 import sqlalchemy as sa
 from benches.common.command import run
+from sqlalchemy.dialects.sqlite import insert
 from sqlalchemy.orm import DeclarativeBase, Mapped, Session, mapped_column
 from tests.campaigns.common.figures import Table
 from tests.databases import postgres_primary
 
 from flocktime import Clock
-from flocktime.integrations.replication.sqlalchemy import Replicated, changes
+from flocktime.integrations.replication.sqlalchemy import Replicated, changes, pull
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
@@ -31,6 +33,7 @@ WRITERS = 8
 #: Each writer keeps its transaction open for so long after its write, as one that waits for other services does.
 OPEN_S = 0.05
 POLL_S = 0.1
+PULLED_ROWS = 2000
 
 
 class Base(DeclarativeBase):
@@ -54,6 +57,10 @@ class Merged(Columns, Replicated, Base):
     __tablename__, sync_clock, sync_by_column = "merged", Note.sync_clock, True
 
 
+class Pulled(Columns, Replicated, Base):
+    __tablename__, sync_clock, sync_disjoint_keys = "pulled", Note.sync_clock, True
+
+
 def measure(*, rows: int = 3_000_000, seconds: float = 10.0) -> Table:
     """Measure on a PostgreSQL server without fsync. ``rows`` is the size of the large table."""
     table = Table("replicated_rows", "replicated rows on PostgreSQL", {"rows": rows, "seconds": seconds})
@@ -66,6 +73,7 @@ def measure(*, rows: int = 3_000_000, seconds: float = 10.0) -> Table:
         table.add("… by column", _with_sqlalchemy(engine, Merged), "x", most=1.6)
         table.add("Django: the same", _with_django(engine.url, Note), "x", most=1.2)
         table.add("… by column in Django", _with_django(engine.url, Merged), "x", most=1.6)
+        table.add("SQLAlchemy on SQLite: CPU time of pull / select, JSON, upsert", _pull_ratio(), "x")
         alone, beside = (_commits_per_s(engine, seconds, has_reader=each) for each in (False, True))
         table.add(f"commits a second of {WRITERS} writers", alone)
         table.add("… beside a reader / without", beside / alone, "x", least=0.9)
@@ -100,6 +108,38 @@ def _with_sqlalchemy(engine: sa.Engine, replicated: Any) -> float:
             session.commit()
 
     return _cpu_ratio(write, replicated, Plain)
+
+
+def _pull_ratio() -> float:
+    """Copy rows to an empty database. The databases are in memory, so the CPU time includes all their work."""
+
+    def database() -> Session:
+        engine = sa.create_engine("sqlite://")
+        Base.metadata.create_all(engine)
+        return Session(engine)
+
+    def with_pull(target: Session) -> None:
+        pull(target, [Pulled], lambda model, since: json.loads(json.dumps(changes(source, model, since))), source="eu")
+
+    def by_hand(target: Session) -> None:
+        plain = Base.metadata.tables["plain"]
+        rows = [dict(row) for row in source.execute(sa.select(plain)).mappings()]
+        source.commit()
+        statement = insert(plain)
+        upsert = statement.on_conflict_do_update(["id"], set_={"text": statement.excluded.text})
+        target.execute(upsert, json.loads(json.dumps(rows)))
+        target.commit()
+
+    def cpu_s(copy: Callable[[Session], None]) -> float:
+        with database() as target:
+            begin = time.process_time()
+            copy(target)
+            return time.process_time() - begin
+
+    with database() as source:
+        source.add_all(model(id=key, text="x" * 50) for model in (Plain, Pulled) for key in range(PULLED_ROWS))
+        source.commit()
+        return median(cpu_s(with_pull) / cpu_s(by_hand) for _ in range(7))
 
 
 def _with_django(url: sa.URL, like: Any) -> float:
