@@ -2,12 +2,14 @@
 
 The traces are OTLP lines of 20 services, of which some clocks are 40 ms ahead. DuckDB joins parents with children
 and counts the inversions between services, which ``replay`` does among other things. The times are those of whole commands.
+Smaller files of Zipkin and Jaeger, which have no compiled reader, are compared with ``json.loads`` alone.
 
 Takes 3 min. Needs rich, 3 GB of disk space, and DuckDB for the comparison.
 """
 
 from __future__ import annotations
 
+import json
 import os
 import random
 import subprocess
@@ -28,6 +30,7 @@ if TYPE_CHECKING:
 __all__ = ["main", "write_traces"]
 
 START_NS, MS = 1_780_000_000_000_000_000, 1_000_000
+LOAD = "import json, pathlib, sys; json.loads(pathlib.Path(sys.argv[1]).read_text())"
 DUCKDB = """
 import duckdb, sys
 duckdb.execute(f\"\"\"
@@ -94,6 +97,50 @@ def write_traces(path: Path, traces: int) -> None:
             file.write(f'{{"resourceSpans": [{", ".join(processes)}]}}\n')
 
 
+def other_formats(traces: int) -> dict[str, object]:
+    """Return the same traces as a document of Zipkin and as a document of Jaeger. Each trace is a chain of five calls."""
+    draw = random.Random(5)
+    processes = {f"svc{number}": {"serviceName": f"svc{number}", "tags": []} for number in range(6)}
+    zipkin, jaeger = [], []
+    for number in range(traces):
+        trace = f"{draw.getrandbits(128):032x}"
+        parent = ""
+        spans = []
+        for depth in range(10):
+            own = f"{draw.getrandbits(64):016x}"
+            service = f"svc{(depth + 1) // 2}"
+            kind = "server" if depth % 2 else "client"
+            start_us = START_NS // 1000 + 1000 * number + 100 * depth
+            duration_us = 5000 - 200 * depth
+            zipkin.append(
+                {
+                    "traceId": trace,
+                    "id": own,
+                    "parentId": parent,
+                    "name": "get",
+                    "kind": kind.upper(),
+                    "timestamp": start_us,
+                    "duration": duration_us,
+                    "localEndpoint": {"serviceName": service},
+                }
+            )
+            spans.append(
+                {
+                    "traceID": trace,
+                    "spanID": own,
+                    "references": [{"refType": "CHILD_OF", "traceID": trace, "spanID": parent}] if parent else [],
+                    "operationName": "get",
+                    "tags": [{"key": "span.kind", "type": "string", "value": kind}],
+                    "startTime": start_us,
+                    "duration": duration_us,
+                    "processID": service,
+                }
+            )
+            parent = own
+        jaeger.append({"traceID": trace, "processes": processes, "spans": spans})
+    return {"Zipkin": zipkin, "Jaeger": {"data": jaeger}}
+
+
 def cost(*arguments: str | Path) -> Cost:
     """Run Python with these arguments."""
     environment = os.environ | {"PYTHONDONTWRITEBYTECODE": ""}  # installed packages have bytecode
@@ -127,6 +174,11 @@ def measure(traces: int) -> Table:
             table.add(command, took.wall_s, "s", most=most_s)
             table.add(f"{command}, processor time", took.cpu_s, "s")
             table.add(f"{command}, memory", took.mib, "MiB", most=None if command == "tail" else 500)
+        for name, document in other_formats(max(1, traces // 100)).items():
+            path = Path(folder, f"{name}.json")
+            path.write_text(json.dumps(document))
+            ratios = [cost("-m", "flocktime", "replay", path).cpu_s / cost("-c", LOAD, path).cpu_s for _ in range(3)]
+            table.add(f"replay of {name} / json.loads, processor time", sorted(ratios)[1])
         if find_spec("duckdb") is None:
             table.remarks.append("DuckDB is not installed, so nothing was compared.")
             return table

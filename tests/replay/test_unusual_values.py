@@ -11,6 +11,7 @@ from flocktime.replay import LogError, _reading, read_log, slow_calls
 from flocktime.replay._summary import summary_of
 from flocktime.replay.deskew import OneTrace, find_correction
 from flocktime.replay.formats import _otlp_lines
+from flocktime.replay.formats.span_fields import SpanReader
 
 from .otlp import START, TRACE, otlp
 
@@ -107,3 +108,13 @@ def test_both_readers_name_processes_alike_if_a_span_has_no_time(tmp_path, monke
     path = tmp_path / "spans.jsonl"
     path.write_text(LINE + timeless.replace("stock-1", "stock-2").replace('"0999"', '"0"') + "\n")
     assert summary_of([path]).processes == sorted(read_log(path).processes)
+
+
+def test_each_repeat_of_an_invalid_process_is_counted():
+    """The reader parses equal descriptions of a process only once, but that must not hide their invalid values."""
+    reader = SpanReader()
+    for number in 1, 2, 3:
+        endpoint = {"serviceName": "shop", "ipv4": 7}
+        span = reader.span({"traceId": "1", "id": str(number), "timestamp": 5, "localEndpoint": endpoint}, number, {})
+        assert span.service == "shop"
+    assert reader.odd.count == 3
