@@ -15,7 +15,7 @@ from flocktime.stream._table.pending import Pending
 from tests.tables.random_commits import START, random_commits
 from tests.tables.setups import WITH_SHORTCUT
 from tests.tables.storage import DISCONNECT_OTHERS, pane, through_pgbouncer
-from tests.tables.test_twin_tables import described, new_database
+from tests.tables.twins import described, new_database
 from tests.tables.watching import shortcut_inserts
 
 pytestmark = pytest.mark.processes
@@ -165,3 +165,18 @@ def test_a_list_is_repeated_in_short_requests_after_a_lost_connection(database):
             table.write([pane(key) for key in range(20)])
     assert not inserts
     assert len(database.rows()) == 21
+
+
+@in_postgresql_only
+def test_the_shortcut_locks_the_table_before_it_checks(database):
+    """Otherwise, a migration could add a trigger between the check and the insert."""
+    import psycopg
+
+    execute = psycopg.ClientCursor.execute
+    with database.table() as table:
+        table.write(pane("first"))
+        with patch.object(psycopg.ClientCursor, "execute", autospec=True, side_effect=execute) as watched:
+            table.write([pane(key) for key in range(20)])
+    sent = "".join(call.args[1] for call in watched.call_args_list)
+    assert 0 <= sent.find("LOCK TABLE") < sent.find("relhastriggers") < sent.find("INSERT")
+    assert "enable_seqscan = off" in sent.partition("relhastriggers")[0]

@@ -1,9 +1,8 @@
 """The shortcut for new rows in PostgreSQL is only an optimisation: twin tables with and without it stay identical."""
 
 import logging
-import re
 from collections import Counter
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from itertools import islice
 from unittest.mock import patch
 
@@ -12,10 +11,10 @@ import pytest
 from flocktime.stream._table.postgresql import PostgreSQL
 from flocktime.stream._table.progress import StoredCheckpoint
 from tests.tables.claiming import transactions_on
-from tests.tables.operating import NUMERIC, migrate
 from tests.tables.random_commits import random_commits
 from tests.tables.setups import REFUSED, SETUPS, WITH_SHORTCUT, WITHOUT_SHORTCUT
-from tests.tables.storage import Database, through_pgbouncer
+from tests.tables.storage import through_pgbouncer
+from tests.tables.twins import described, new_database
 from tests.tables.watching import shortcut_inserts
 
 pytestmark = pytest.mark.processes
@@ -30,12 +29,6 @@ INSERTED = "the shortcut inserted the rows"
 FELL_BACK = "the shortcut met an obstacle"
 NOT_OFFERED = "no shortcut was offered"
 FAILED = "the transaction failed"
-PLACEHOLDERS = {
-    "s": {"rounded": "numeric(12, 2)", "middle": "60"},
-    None: {"rounded": "timestamptz(3)", "middle": "'2026-02-01Z'"},
-}
-DEFAULT_GRANTS = """ALTER DEFAULT PRIVILEGES GRANT SELECT, INSERT, UPDATE, DELETE ON TABLES TO collector;
-    ALTER DEFAULT PRIVILEGES GRANT USAGE ON SEQUENCES TO collector"""
 
 
 def pytest_generate_tests(metafunc):
@@ -100,32 +93,6 @@ class Twin:
     def _rows(self, source):
         cursor = self._database.connection.execute(f"SELECT CAST(each AS text) FROM {source} AS each")
         return sorted(row for (row,) in cursor.fetchall())
-
-
-def described(error):
-    # Of several characters that LATIN1 lacks, the message may name any.
-    message = re.sub(r" 0x\w\w", "", str(error).partition("\n")[0])
-    return type(error), message, getattr(error, "__notes__", [])
-
-
-@contextmanager
-def new_database(host, name, setup, unit):
-    import psycopg
-
-    options = "ENCODING LATIN1 LOCALE 'C' TEMPLATE template0" if setup == "latin1" else ""
-    url = f"postgresql://postgres@/{name}?host={host}"
-    with psycopg.connect(host=host, user="postgres", autocommit=True) as server:
-        server.execute(f"CREATE DATABASE {name} {options}")
-        try:
-            with psycopg.connect(url, autocommit=True) as connection:
-                database = Database("postgresql", url, connection)
-                changes = [NUMERIC] if unit else []
-                database.url = migrate(database, *changes)
-                database.sql(DEFAULT_GRANTS)
-                database.sql(SETUPS[setup].format(database=name, **PLACEHOLDERS[unit]))
-                yield database
-        finally:
-            server.execute(f"DROP DATABASE {name} WITH (FORCE)")
 
 
 @pytest.fixture
