@@ -3,6 +3,7 @@
 Ten services write interleaved logs, whose lines are slightly out of order. One record in a hundred has a traceback.
 For logs without flocktime timestamps, pass ``--layouts nginx``, ``python`` or ``json_lines``. ``--lnav 1`` also times lnav.
 In ``alternating``, an access line follows each line with a timestamp. ``syslog`` has 65,536 process ids.
+``csv`` is a log viewer's export, and ``shipped`` is a log shipper's JSON.
 
 Takes 3 min. Needs sort, and three times the size of the logs in the temporary folder.
 """
@@ -43,6 +44,8 @@ LAYOUTS = {
     "json_lines": f'{{"time": "%s", "level": "INFO", "name": "orders.stock", "message": "{MESSAGE}", "http": {{"ms": 4}}}}\n',
     "alternating": f"%s INFO orders.stock {MESSAGE}\n",
     "syslog": "%s host-1 sshd[%d]: session opened for user deploy\n",
+    "csv": f"%s,INFO,orders.stock,{MESSAGE}\n",
+    "shipped": f'{{"stream": "stdout", "log": "%s INFO orders.stock {MESSAGE}", "time": "2026-11-23T02:13:20Z"}}\n',
     "short": "%s %d\n",
     "postgresql": f"%s UTC [412] LOG:  duration: 0.412 ms  statement: {MESSAGE}\n",
     "nginx": '10.0.0.7 - - [%s +0000] "POST /orders/%d HTTP/1.1" 200 612 "https://shop.example/cart" "Mozilla/5.0 (X11)"\n',
@@ -54,9 +57,10 @@ ORDINARY = {
     "syslog": lambda time: f"{time:%b %d %H:%M:%S}",
     "python": lambda time: f"{time:%Y-%m-%d %H:%M:%S,%f}"[:-3],
     "json_lines": lambda time: time.isoformat(),
+    "csv": lambda time: time.isoformat(),
 }
 #: The limits relative to ``sort``, if all files have this layout.
-LIMITS = {"nginx": 8, "python": 11, "json_lines": 14, "alternating": 13, "syslog": 35}
+LIMITS = {"nginx": 8, "python": 11, "json_lines": 14, "alternating": 13, "syslog": 35, "csv": 35, "shipped": 19}
 TRACEBACK = (
     'Traceback (most recent call last):\n  File "stock.py", line 7, in reserve\n    take(article)\nKeyError: 7\n'
 )
@@ -90,6 +94,8 @@ def measure(*, megabytes: float, layouts: str, seed: int, lnav: int = 0) -> Tabl
 def _write(path: Path, layout: str, size: float, draw: random.Random) -> None:
     node, time_us, written = draw.getrandbits(48), START_US, 0
     with path.open("w", encoding="ascii") as file:
+        if layout == "csv":
+            file.write("time,level,logger,message\n")
         while written < size:
             time_us += draw.getrandbits(10)
             late_us = draw.getrandbits(8)  # as from another thread

@@ -5,10 +5,10 @@ from __future__ import annotations
 import json
 import re
 from collections import Counter
-from collections.abc import Iterable, Sequence
-from functools import lru_cache
+from collections.abc import Sequence
+from functools import lru_cache, partial
 from itertools import pairwise
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
 from flocktime._logs.places import FIELD, KEY_BYTES, NAME, first_key, is_timestamp
 from flocktime._logs.times import SECOND_US, Times
@@ -88,14 +88,20 @@ def fields_of_logfmt(line: str) -> Fields:
 
 
 def times_of(fields: Fields) -> dict[str, str]:
-    """Return the fields that may contain a time, by path.
+    """Return the fields that may contain a time, by path."""
+    return {path: time for path in fields if path[:1] == "/" and (time := _time_at(fields, path))}
 
-    Values with fewer than seven characters are skipped, because they are probably durations.
+
+def _time_at(fields: Fields, path: str) -> str:
+    """Return a field's time, with the row's date if the field has only a time of day.
+
+    The result is empty for a value with fewer than seven characters, because that is probably a duration.
     """
-    times = {path: value for path, value in fields.items() if path[:1] == "/" and len(value) >= len("1:00:00")}
-    if date := fields.get("date") or fields.get("/date"):
-        return {path: f"{date} {time}" if re.match(r"\d\d?:", time) else time for path, time in times.items()}
-    return times
+    time = fields[path]
+    if len(time) < len("1:00:00"):
+        return ""
+    date = fields.get("date") or fields.get("/date")
+    return f"{date} {time}" if date and re.match(r"\d\d?:", time) else time
 
 
 def time_paths(rows: Sequence[Fields]) -> list[str]:
@@ -134,18 +140,55 @@ def stamp_names(rows: Sequence[Fields]) -> list[str]:
     return [NAME, *(name for name, count in counts.most_common() if 2 * count > len(rows))]
 
 
-def described(fields: Fields, stamps: Iterable[str], paths: Iterable[str]) -> tuple[str, str, str]:
-    """Return a row's source, its time, and the first line of its text.
+class _Roles(NamedTuple):
+    """The fields of a row that may contain its source, time, timestamp and text. Each tuple begins with the preferred field."""
 
-    ``stamps`` and ``paths`` are the results of ``stamp_names`` and ``time_paths``. If a field named in ``stamps`` contains a
-    flocktime timestamp, that timestamp is returned instead of the text.
+    sources: tuple[str, ...]
+    times: tuple[str, ...]
+    stamps: tuple[str, ...]
+    texts: tuple[str, ...]
+
+
+class RowReader:
+    """Describes the rows of one file. A sample of its rows shows which fields contain the times and the timestamps.
+
+    Attributes:
+        paths: The result of ``time_paths`` for the sample.
     """
-    source = " ".join([fields[name] for name in _SOURCE_NAMES if name in fields])
-    times = times_of(fields)
-    time = next((times[path] for path in (*paths, *times) if path in times), "")
-    text = next((fields[name] for name in stamps if is_timestamp(fields.get(name, ""))), None)
-    if text is None:
-        text = next((fields[name] for name in TEXT_NAMES if name in fields), None)
-    if text is None:
-        text = next((value for value in fields.values() if first_key(value) and not is_timestamp(value)), "-")
-    return source, time, text.partition("\n")[0]
+
+    def __init__(self, sample: Sequence[Fields]) -> None:
+        self.paths = time_paths(sample)
+        # Most rows of a file have the same fields, so the roles are found once for each list of names.
+        self._roles = lru_cache(maxsize=256)(partial(_roles, stamp_names(sample), self.paths))
+
+    def describe(self, fields: Fields) -> tuple[str, str, str]:
+        """Return a row's source, its time, and the first line of its text.
+
+        If a field named by ``stamp_names`` contains a flocktime timestamp, that timestamp is returned instead of the text.
+        """
+        roles = self._roles(tuple(fields))
+        source = " ".join(map(fields.__getitem__, roles.sources)) if roles.sources else ""
+        time = ""
+        for path in roles.times:
+            if time := _time_at(fields, path):
+                break
+        return source, time, _text_of(fields, roles).partition("\n")[0]
+
+
+def _roles(stamps: Sequence[str], paths: Sequence[str], names: tuple[str, ...]) -> _Roles:
+    present = set(names)
+    return _Roles(
+        sources=tuple(name for name in _SOURCE_NAMES if name in present),
+        times=tuple(path for path in (*paths, *names) if path[:1] == "/" and path in present),
+        stamps=tuple(name for name in stamps if name in present),
+        texts=tuple(name for name in TEXT_NAMES if name in present),
+    )
+
+
+def _text_of(fields: Fields, roles: _Roles) -> str:
+    for name in roles.stamps:
+        if is_timestamp(fields[name]):
+            return fields[name]
+    if roles.texts:
+        return fields[roles.texts[0]]
+    return next((value for value in fields.values() if first_key(value) and not is_timestamp(value)), "-")
