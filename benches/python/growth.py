@@ -1,4 +1,4 @@
-"""How the costs of stream windows, causal order and replay grow with the job.
+"""How the costs of stream windows, causal order, feeds and replay grow with the job.
 
 Each figure divides the CPU time per unit of work in a large job by the same time in a small job. The two jobs alternate, and the
 result is the median ratio of those pairs. The memory figures count only Python objects.
@@ -21,8 +21,10 @@ from tests.campaigns.common.figures import Table
 from tests.replay.odd_logs import ODD_LOGS
 
 import flocktime.stream as fs
+from flocktime import Clock
 from flocktime.order import CausalBuffer, Progress, VersionVector
 from flocktime.replay import LogError, read_log, replay
+from flocktime.web import EventFeed
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterable, Sequence
@@ -81,6 +83,29 @@ def of_advance(waiting: int) -> float:
     return asyncio.run(measure())
 
 
+def of_commit(logs: int) -> float:
+    """The seconds to handle a message and read its log's position, in a buffer with so many logs."""
+    buffer = CausalBuffer(applied=VersionVector({f"orders/{number}": 1 for number in range(logs)}), max_wait=30)
+    start = process_time()
+    for position in range(2, ADVANCES + 2):
+        buffer.push(None, "orders/0", position)
+        delivery: Any = buffer.pop()
+        buffer.done(delivery)
+        assert buffer.applied["orders/0"] == position
+    return (process_time() - start) / ADVANCES
+
+
+def of_publish(capacity: int) -> float:
+    """The seconds of ``EventFeed.publish`` on a full feed. The calls replace all events, so they include each clean-up."""
+    feed, clock = EventFeed(capacity, max_bytes=1 << 30), Clock()
+    feed.publish((timestamp, None) for timestamp in clock.now_many(capacity))
+    calls = capacity + ADVANCES
+    start = process_time()
+    for _ in range(calls):
+        feed.publish([(clock.now(), None)])
+    return (process_time() - start) / calls
+
+
 def of_log(text: str) -> float:
     """The seconds for each character of a log that is judged or refused."""
     lines = text.splitlines(keepends=True)
@@ -130,6 +155,8 @@ COSTS: dict[str, tuple[Callable[[int], float], int, int, float]] = {
     "a fold, of {:,}": (lambda folds: of_windows(HISTORY, fs.Tumbling(1), range(100), folds) / folds, 60, 600, 2),
     "longest call for each order, after {:,} have passed a blocked one": (of_passed_orders, 3_200, 32_000, 2),
     "Progress.advance, while {:,} tasks wait for later positions": (of_advance, 10, 5_000, 2),
+    "a message and buffer.applied[log], with {:,} logs": (of_commit, 10, 1_000, 1.5),
+    "EventFeed.publish, on a full feed of {:,} events": (of_publish, 100, 50_000, 1.5),
 }
 
 

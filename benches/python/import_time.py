@@ -1,9 +1,9 @@
-"""The duration of ``import flocktime``.
+"""The duration of ``import flocktime``, and of ``flocktime --help``.
 
 Starts interpreters with and without the import in turns. The bar applies to the median of the differences within pairs. The
 exit code is 1 if it is missed. The file also runs as a script, without the other benchmarks.
 
-Takes 5 s.
+Takes 10 s.
 """
 
 from __future__ import annotations
@@ -20,16 +20,22 @@ BAR_MS = 30.0
 BARE, IMPORTING = "pass", "import flocktime"
 
 
-def once_ms(code: str) -> float:
+def once_ms(*arguments: str) -> float:
     """Return the time from start to end of a new interpreter."""
     start = time.perf_counter_ns()
-    subprocess.run([sys.executable, "-c", code], check=True)
+    subprocess.run([sys.executable, *arguments], check=True, stdout=subprocess.DEVNULL)
     return (time.perf_counter_ns() - start) / 1e6
 
 
 def measure(runs: int) -> list[tuple[float, float]]:
     """Return pairs of times without and with the import, in milliseconds, without the first pair, which reads the disk."""
-    return [(once_ms(BARE), once_ms(IMPORTING)) for _ in range(runs + 1)][1:]
+    return [(once_ms("-c", BARE), once_ms("-c", IMPORTING)) for _ in range(runs + 1)][1:]
+
+
+def help_ratio(runs: int) -> float:
+    """Return the time of ``flocktime --help``, relative to a small command."""
+    command = ("-m", "flocktime")
+    return statistics.median(once_ms(*command, "--help") / once_ms(*command, "key", "new") for _ in range(runs))
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
@@ -55,6 +61,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
         f"above bare  {median:7.2f} ms  (half of the pairs: {above[len(above) // 4]:.2f} to {above[len(above) * 3 // 4]:.2f})"
     )
     print(f"bar         {BAR_MS:7.2f} ms  {'met' if median <= BAR_MS else 'MISSED'}")
+    print(f"--help      {help_ratio(options.runs):7.2f} times the time of flocktime key new")
     return 0 if median <= BAR_MS else 1
 
 

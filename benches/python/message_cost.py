@@ -3,7 +3,7 @@
 Each call runs in interleaved blocks with its baseline, which is the same call without the library, and the difference counts.
 Messages have ten other headers. Hooks and middlewares are called without a network.
 
-Takes 15 s. Needs opentelemetry-api, asgi-correlation-id, uuid-utils, whenever, requests.
+Takes 15 s. Needs opentelemetry-api, asgi-correlation-id, uuid-utils, whenever, requests, pydantic.
 """
 
 from __future__ import annotations
@@ -12,8 +12,11 @@ import asyncio
 import sys
 from contextlib import ExitStack
 from dataclasses import dataclass
+from statistics import median
+from time import process_time
 from typing import TYPE_CHECKING, Any
 
+import pydantic
 import requests
 import uuid_utils.compat
 import whenever
@@ -29,9 +32,10 @@ from flocktime.flock import new_key
 from flocktime.integrations import asgi, wsgi
 from flocktime.integrations.headers import extract, inject
 from flocktime.integrations.requests import FlocktimeAdapter
+from flocktime.web import EventFeed
 
 if TYPE_CHECKING:
-    from collections.abc import Callable, Iterable, Iterator, Sequence
+    from collections.abc import AsyncIterator, Callable, Iterable, Iterator, Sequence
 
     Call = Callable[[], object]
     #: Functions that put an item into a queue and wait for one. The baseline has such functions too, so their cost is subtracted.
@@ -42,6 +46,8 @@ __all__ = ["measure"]
 OTHERS = {f"x-header-{number}": "some value" for number in range(10)}
 TRACEPARENT = f"00-{'12' * 16}-{'34' * 8}-01"
 BUDGET_S = 15.0
+#: The readers of a feed, the events that each receives in a turn, and the number of turns.
+READERS, EVENTS, TURNS = 1_000, 10, 5
 
 
 def _nothing() -> None:
@@ -88,6 +94,9 @@ def measure(*, seed: int, blocks: int) -> Table:
         our_ns, peer_ns = (_added_ns(measured, subject, baseline) for subject in (ours, peer))
         table.add(row.name, our_ns, "ns")
         table.add(f"  relative to {row.peer_name}", our_ns / peer_ns, most=row.most if BACKEND == "compiled" else None)
+    turns = [(asyncio.run(_feed_s()), asyncio.run(_queues_s())) for _ in range(TURNS)]
+    table.add(f"EventFeed, for each of {READERS:,} readers", median(feed for feed, _ in turns) * 1e9, "ns")
+    table.add("  relative to a queue for each", median(feed / queues for feed, queues in turns), most=5)
     table.remarks.append(f"loops of {measured.loop_s * 1e3:.2f} ms, {timing.TIMED_BY}")
     return table
 
@@ -222,6 +231,13 @@ def _conversions() -> Iterator[Row]:
         lambda: standard(),  # noqa: PLW0108
     )
     yield Row("str(ts)", lambda: str(timestamp), "str of a whenever.Instant", lambda: str(instant), most=1.25)
+    untyped, stamped, with_uuid = pydantic.TypeAdapter(dict[str, Any]), {"at": timestamp}, {"at": timestamp.to_uuid()}
+    yield Row(
+        "pydantic, JSON of an untyped field",
+        lambda: untyped.dump_json(stamped),
+        "a UUID",
+        lambda: untyped.dump_json(with_uuid),
+    )
 
 
 def _waiting() -> Row:
@@ -258,6 +274,51 @@ def _hand_over(steps: Iterable[object], make: Callable[[], Ends]) -> int:
         return timing.clock_ns() - start
 
     return asyncio.run(produce())
+
+
+async def _feed_s() -> float:
+    feed, clock = EventFeed(), Clock()
+    return await _delivery_s(
+        lambda: feed.publish([(clock.now(), "paid")]), [feed.stream({}, {}) for _ in range(READERS)]
+    )
+
+
+async def _queues_s() -> float:
+    queues = [asyncio.Queue[bytes]() for _ in range(READERS)]
+
+    def publish() -> None:
+        for queue in queues:
+            queue.put_nowait(b"data: paid\n\n")
+
+    async def body(queue: asyncio.Queue[bytes]) -> AsyncIterator[bytes]:
+        while True:
+            yield await queue.get()
+
+    return await _delivery_s(publish, [body(queue) for queue in queues])
+
+
+async def _delivery_s(publish: Call, bodies: list[AsyncIterator[bytes]]) -> float:
+    """The CPU seconds to deliver an event to one of the readers, which all wait for it."""
+    received = 0
+
+    async def read(body: AsyncIterator[bytes]) -> None:
+        nonlocal received
+        async for chunk in body:
+            received += chunk.count(b"paid")
+
+    readers = [asyncio.create_task(read(body)) for body in bodies]
+    await asyncio.sleep(0)
+    start = process_time()
+    for published in range(1, EVENTS + 1):
+        publish()
+        while received < published * len(readers):
+            await asyncio.sleep(0)
+        for _ in range(3):  # A live reader is waiting again before the next event arrives.
+            await asyncio.sleep(0)
+    seconds = process_time() - start
+    for reader in readers:
+        reader.cancel()
+    return seconds / received
 
 
 def main(arguments: Sequence[str] | None = None) -> int:
