@@ -3,12 +3,17 @@
 import io
 import pickle
 import threading
+import weakref
 from collections import deque
 
 #: States that differ only in these attributes count as one state. They contain statistics, constants and copies.
-IRRELEVANT = {"_counts", "_poll", "_after", "warnings", "message", "history", "condition"}
+IRRELEVANT = {"_counts", "_poll", "_after", "_snapshot", "warnings", "message", "history", "condition"}
 _SCALARS = {int, str, float, bool, type(None)}
-_REDUCERS = {type(threading.RLock()): lambda _: (threading.RLock, ())}
+_REDUCERS = {
+    type(threading.RLock()): lambda _: (threading.RLock, ()),
+    # A copied result of ``applied`` shares nothing with the buffer, so the buffer's reference to it becomes ``None``.
+    weakref.ref: lambda _: (getattr, (None, "absent", None)),
+}
 
 
 def snapshot(value):
