@@ -30,8 +30,20 @@ UNDO_CLAIM: Final = """UPDATE flocktime_progress SET token = :previous
 _IN_RANGE: Final = "table_name = :name AND partition BETWEEN :first AND :last"
 LOAD: Final = f"""SELECT partition, details, position, state FROM flocktime_progress LEFT JOIN flocktime_checkpoints
     USING (table_name, partition) WHERE {_IN_RANGE}"""
-#: The placeholder is for ``Database.TABLE_ID``, which needs no request of its own here.
-SELECT_TOKENS: Final = f"SELECT partition, token, {{}} FROM flocktime_progress WHERE {_IN_RANGE}"
+SELECT_TOKENS: Final = f"SELECT partition, token FROM flocktime_progress WHERE {_IN_RANGE}"
+#: The reasons for which ``SELECT_OBJECTION`` stops a commit.
+COMMITTED: Final = "committed"
+OUTDATED: Final = "outdated"
+REPLACED: Final = "replaced"
+#: The only comparison of the fencing tokens. It returns no row if the commit may proceed. ``:expected`` lists the tokens that the
+#: collector stored last, as in ``" 0=ab12 7=cd34 "``, so the statement's text is the same for any number of partitions.
+#: The placeholder is for ``Database.TABLE_ID``.
+SELECT_OBJECTION: Final = f"""SELECT objection FROM (SELECT CASE
+        WHEN count(CASE WHEN token = :token THEN 1 END) = :count THEN '{COMMITTED}'
+        WHEN count(CASE WHEN replace(:expected, ' ' || partition || '=' || token || ' ', '') <> :expected THEN 1 END) <> :count
+            THEN '{OUTDATED}'
+        WHEN coalesce(CAST({{}} AS bigint), -1) <> :table_id THEN '{REPLACED}'
+    END AS objection FROM flocktime_progress WHERE {_IN_RANGE}) AS fence WHERE objection IS NOT NULL"""
 UPDATE: Final = """UPDATE flocktime_progress SET complete_until = :complete_until, idle_until = :idle_until,
     updated_at = CURRENT_TIMESTAMP, records = :records, late = :late, bad = :bad, details = :details, token = :token
     WHERE table_name = :name AND partition = :partition"""

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 from typing import Final, NamedTuple
 
-#: The number of items in the first step, and the most items in any step.
+#: The number of items in the first step, and the most items in a step, except in a backlog of ``follow``.
 FIRST: Final = 32
 MOST: Final = 10_000
 #: The smallest time budget of a step. It is short, so that a stop is noticed soon.
@@ -42,6 +42,10 @@ class Pace:
         size: The number of items for the next step.
     """
 
+    _MOST = MOST
+    #: After a full step that is longer than this, a probe may raise the budget.
+    _PROBE_ABOVE_S = BUDGET_S / 4
+
     def __init__(self, limit_s: float) -> None:
         self.size = FIRST
         self._limit_s = limit_s
@@ -55,6 +59,11 @@ class Pace:
         #: If the next step is a probe, this is the step before it.
         self._before_probe: Step | None = None
         self._size_after_probe = FIRST
+
+    @property
+    def step_s(self) -> float:
+        """How long a full step should take."""
+        return self._budget_s / 2
 
     def took(self, seconds: float, items: int) -> None:
         """Record the duration of a step, and adjust ``size``."""
@@ -75,8 +84,8 @@ class Pace:
             self._fit(step)
         if is_full and math.isclose(step.seconds, self._probe_s, rel_tol=0.03):
             # The items cost almost nothing, so the step can grow even if the limit leaves no room for a larger budget.
-            self.size = max(self.size, min(2 * step.items, MOST))
-        may_be_too_small = is_full and step.seconds > BUDGET_S / 4
+            self.size = max(self.size, min(2 * step.items, self._MOST))
+        may_be_too_small = is_full and step.seconds > self._PROBE_ABOVE_S
         may_be_too_large = step.seconds > BUDGET_S
         if self._until_probe_s <= 0 and (may_be_too_small or may_be_too_large):
             self._before_probe = step
@@ -103,7 +112,7 @@ class Pace:
             return  # The probe has stalled, so it shows nothing about the usual overhead.
         former_s = self._budget_s
         # Stay below the limit, so that a stall in a longer step is not more likely to exceed the poll interval.
-        least_s = min(LEAST_OVERHEADS * overhead_s, 0.75 * self._limit_s)
+        least_s = min(self._least_budget_s(overhead_s), 0.75 * self._limit_s)
         most_s = MOST_OVERHEADS * overhead_s
         self._set_budget(min(max(former_s, least_s), most_s))
         if self._budget_s < former_s:
@@ -111,16 +120,32 @@ class Pace:
         if self._budget_s != former_s:
             self._fit(before)
 
+    def _least_budget_s(self, overhead_s: float) -> float:
+        return LEAST_OVERHEADS * overhead_s
+
     def _fit(self, step: Step) -> None:
         """Choose the size at which this step would have taken half of the budget, if it had no overhead."""
-        fitting = step.items * self._budget_s / 2 / step.seconds
-        self.size = max(1, min(round(fitting), MOST))
+        fitting = step.items * self.step_s / step.seconds
+        self.size = max(1, min(round(fitting), self._MOST))
 
     def _set_budget(self, seconds: float) -> None:
         self._budget_s = min(max(seconds, BUDGET_S), self._limit_s)
 
     def _postpone_probe(self, overhead_s: float) -> None:
         self._until_probe_s = max(PROBE_AFTER_OVERHEADS * overhead_s, PROBE_AFTER_S)
+
+
+class TablePace(Pace):
+    """The pace of ``follow``. No caller receives its steps, so they can be larger, and pay for fewer round trips."""
+
+    _MOST = 50_000
+    _PROBE_ABOVE_S = BUDGET_S / 8
+    #: The budget is doubled only up to this time, so that a step over a very slow link does not delay a stop even more.
+    _DOUBLED_UP_TO_S = 2.0
+
+    def _least_budget_s(self, overhead_s: float) -> float:
+        usual_s = super()._least_budget_s(overhead_s)
+        return max(usual_s, min(2 * usual_s, self._DOUBLED_UP_TO_S))
 
 
 def _overhead(one: Step, other: Step) -> float:
