@@ -118,7 +118,7 @@ class Writer:
     ) -> Rows | None:
         """Insert the rows of a shortcut. If it meets an obstacle, store nothing and return ``None``."""
         database = self._store.database
-        if self._begin(partition, sample_time, shortcut.checks):
+        if self._begin(partition, sample_time, shortcut.checks, shortcut.preparation):
             self._shortcut_from = self._lists + PAUSED_LISTS
             database.execute([sql.COMMIT])
             return None
@@ -156,15 +156,21 @@ class Writer:
             return database.execute([sql.COMMIT])
         return database.execute([*statements, sql.COMMIT])
 
-    def _begin(self, partition: int, sample_time: object, checks: Sequence[sql.Statement] = ()) -> bool:
+    def _begin(
+        self,
+        partition: int,
+        sample_time: object,
+        checks: Sequence[sql.Statement] = (),
+        preparation: Sequence[sql.Statement] = (),
+    ) -> bool:
         """Lock the partition, check the table's run, and return whether one of the checks has a result.
 
-        The first write also prepares the table.
+        ``preparation`` precedes the checks, and has no result. The first write also prepares the table.
         """
         store = self._store
         database = store.database
         if self._select_run:
-            results = list(database.results([*database.begin(partition), self._select_run, *checks]))
+            results = list(database.results([*database.begin(partition), self._select_run, *preparation, *checks]))
             owners, *obstacles = results[-1 - len(checks) :]
             store.check_run(owners)
             return any(obstacles)
@@ -174,7 +180,7 @@ class Writer:
             store.prepare(columns, has_numbers=isinstance(sample_time, Number))
         elif columns:
             store.prepare(columns, has_numbers=columns.get("window_start") == "numeric")
-        return any(list(database.results(checks)))
+        return any(list(database.results([*preparation, *checks])))
 
 
 def _in_utc(pane: Pane) -> Pane:
