@@ -230,7 +230,9 @@ def test_too_many_processes_in_a_long_file(tmp_path: Path, capsys: pytest.Captur
     path.write_text("".join(json.dumps(otlp([call])) + "\n" for call in calls))
     assert path.stat().st_size >= LONG
     assert run(path) == 2
-    assert capsys.readouterr().err == "flocktime replay: more than 4096 processes\n"
+    assert capsys.readouterr().err.startswith(
+        "flocktime replay: more than 4096 processes: the traces contain 4097. Pass fewer files"
+    )
     halves = [tmp_path / "first.jsonl", tmp_path / "second.jsonl"]
     lines = path.read_text().splitlines(keepends=True)
     halves[0].write_text("".join(lines[:2048]))

@@ -52,7 +52,10 @@ def process_names(origins: Iterable[Origin]) -> dict[Origin, str]:
     """
     distinct = dict.fromkeys(origins)
     if len(distinct) > MAX_PROCESSES:
-        raise LogError(f"more than {MAX_PROCESSES} processes")
+        raise LogError(
+            f"more than {MAX_PROCESSES} processes: the traces contain {len(distinct)}. "
+            "Pass fewer files at once, or export the traces of a shorter period or of fewer services"
+        )
     of_service = Counter(origin.service for origin in distinct)
     at_address = Counter(origin[:2] for origin in distinct)
     names = {}

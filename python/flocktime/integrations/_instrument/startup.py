@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 import time
 from collections.abc import Callable
 from contextlib import suppress
@@ -40,10 +41,10 @@ def wait_for_flock(clock: Clock, page: Path, wait_s: float, poll: Callable[[], N
         if monotonic() >= deadline_s:
             logger().warning(
                 "this host is not synchronised after FLOCKTIME_WAIT=%g seconds, so its timestamps follow the OS clock until "
-                "it is. %sFor the reason, run: flocktime status %s",
+                "it is. %sFor the reason, run: %s",
                 wait_s,
                 _member_text(clock),
-                page,
+                shlex.join(["flocktime", "status", str(page)]),
             )
             this_start += _latest(clock)
             break

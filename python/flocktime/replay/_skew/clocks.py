@@ -10,6 +10,7 @@ so placements with fewer corrections are preferred. Low latencies help to break 
 
 from __future__ import annotations
 
+import shlex
 from collections import defaultdict
 from collections.abc import Iterator
 from heapq import heappop, heappush
@@ -301,7 +302,7 @@ class Clocks:
         if len(placed) == 2 and wrong:
             (right,) = placed.keys() - wrong
             why = ", which starts more traces" if self.roots[right] > self.roots[wrong[0]] else ""
-            yield f"{ASSUMPTION} {right} is right{why}: otherwise use --reference {wrong[0]}"
+            yield f"{ASSUMPTION} {right} is right{why}: otherwise use --reference {shlex.quote(wrong[0])}"
 
 
 def clocks_of(evidence: Evidence) -> dict[str, str]:

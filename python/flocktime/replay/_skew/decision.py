@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections import Counter
 from typing import Final
 
@@ -49,7 +50,7 @@ def decide(evidence: Evidence, messages: Messages, reference: str | None) -> Off
     elif offsets.doubtful and reference is None:
         names = [name for name in _references(evidence, offsets) if _is_informative(evidence, name)]
         helpful = [name for name in names if checked(name).moves.keys() - offsets.moves.keys()]
-        advice = "; ".join(f"if {name} is right, use --reference {name}" for name in helpful)
+        advice = "; ".join(f"if {name} is right, use --reference {shlex.quote(name)}" for name in helpful)
         offsets.notes.append(advice or "--reference would not decide this. More traces may")
     return offsets
 

@@ -5,6 +5,7 @@ The logged commands never delete messages.
 
 from __future__ import annotations
 
+import shlex
 from typing import Any, Final
 
 from flocktime._common.log import logger
@@ -33,7 +34,9 @@ def check_settings(topic: Topic, query: Query) -> None:
             f"{topic.name} is compacted, and loses messages that windows need. Send the events to a topic that is not compacted. "
             "Do not change the policy of this one: retention would then delete its older keys"
         )
-    tool = f"kafka-configs.sh --bootstrap-server {topic.servers} --alter --topic {topic.name} --add-config"
+    tool = shlex.join(
+        ["kafka-configs.sh", "--bootstrap-server", topic.servers, "--alter", "--topic", topic.name, "--add-config"]
+    )
     needed_ms, _ = horizon(query)
     kept_ms = int(settings.get("retention.ms", -1))
     if 0 <= kept_ms < needed_ms:

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import shlex
 from collections.abc import Callable, Iterable
 
 from flocktime.stream._saving.damage import Damage, DamagedState
@@ -80,11 +81,9 @@ class Group:
         )
 
     def _reset_command(self, numbers: list[int]) -> str:
-        topic = self.topic
-        return (
-            f"kafka-consumer-groups.sh --bootstrap-server {topic.servers} --group {self.name} "
-            f"--topic {topic.name}:{','.join(map(str, numbers))} --reset-offsets --to-earliest --execute"
-        )
+        partitions = f"{self.topic.name}:{','.join(map(str, numbers))}"
+        tool = ["kafka-consumer-groups.sh", "--bootstrap-server", self.topic.servers, "--group", self.name]
+        return shlex.join([*tool, "--topic", partitions, "--reset-offsets", "--to-earliest", "--execute"])
 
 
 def losses_at(offsets: dict[int, int], ranges: dict[int, tuple[int, int]]) -> dict[int, str]:
