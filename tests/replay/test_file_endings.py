@@ -1,6 +1,5 @@
 """A file may end in the middle of a value, or with a very long line."""
 
-import gzip
 import json
 
 import pytest
@@ -31,16 +30,3 @@ def test_a_cut_line_gets_a_note(ending, tmp_path):
     path.write_text('shop {"shop":1}\nstarts\nshop {"shop":2}\n' + LONG_MESSAGE + ending)
     [note] = read_log(path).notes
     assert "1 line(s) cut" in note
-
-
-@pytest.mark.slow
-@pytest.mark.parametrize("ending", ["\n", ""])
-def test_a_compressed_log_keeps_the_clock_after_a_long_message(ending, tmp_path):
-    """A line that is decompressed in one piece is neither cut nor reported as cut."""
-    messages = ["works"] * 30 + [LONG_MESSAGE]
-    text = "\n".join(f'{message} shop {{"shop":{number}}}' for number, message in enumerate(messages, 1))
-    path = tmp_path / "log.gz"
-    path.write_bytes(gzip.compress((text + ending).encode()))
-    found = read_log(path)
-    assert len(found.events) == len(messages)
-    assert not found.notes

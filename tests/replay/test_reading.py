@@ -2,9 +2,7 @@
 
 from __future__ import annotations
 
-import gzip
 import json
-from importlib import import_module
 from itertools import accumulate, pairwise
 from typing import TYPE_CHECKING, Any
 
@@ -12,7 +10,7 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from flocktime.replay import Limits, LogError, read_log
+from flocktime.replay import Limits, read_log
 from flocktime.replay.formats import text as texts
 from flocktime.replay.formats.json_documents import LINE, documents
 from flocktime.replay.formats.text import Text
@@ -124,52 +122,6 @@ def test_a_character_between_two_pieces(tmp_path: Path, monkeypatch: pytest.Monk
     for size in range(1, 12):
         monkeypatch.setattr(texts, "PIECE", size)
         assert list(Text(path, Limits()).lines()) == ["Grüße €"] * 5
-
-
-def test_compressed_files(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Files of gzip are read, also if several were joined, and wherever their pieces end. One that was cut ends early."""
-    path, lines = tmp_path / "log", [f"{number} Grüße" for number in range(500)]
-    halves = ["\n".join(each).encode() + b"\n" for each in (lines[:250], lines[250:])]
-    whole = b"".join(map(gzip.compress, halves))
-    for size in (1 << 16, 100, 7):
-        monkeypatch.setattr(texts, "PIECE", size)
-        path.write_bytes(whole + b"\0" * 20)
-        assert list(Text(path, Limits()).lines()) == lines
-    path.write_bytes(whole[:-50])
-    assert list(Text(path, Limits()).lines())[:250] == lines[:250]
-    path.write_bytes(whole[:10] + b"\xff" * 9)
-    with pytest.raises(LogError, match="Error -3 while decompressing"):
-        list(Text(path, Limits()).lines())
-
-
-@pytest.mark.parametrize("magic", [b"\x1f\x8b", b"\x28\xb5\x2f\xfd"], ids=["gzip", "zstd"])
-def test_damaged_compression_is_a_log_error(tmp_path: Path, magic: bytes) -> None:
-    """Commands print that error as one line, whereas the codec's own error would end them with a traceback."""
-    path = tmp_path / "log"
-    path.write_bytes(magic + b"\xff" * 20)
-    with pytest.raises(LogError, match="decompress"):
-        Text(path, Limits())
-
-
-def test_zstd_is_read_or_explained(tmp_path: Path) -> None:
-    """Python 3.14 can decompress zstd. For others, the error names a command."""
-    path = tmp_path / "log"
-    try:
-        path.write_bytes(import_module("compression.zstd").compress(b"text"))
-    except ImportError:
-        path.write_bytes(b"\x28\xb5\x2f\xfd\x04\x00")
-        with pytest.raises(LogError, match="unzstd < FILE > traces.json"):
-            Text(path, Limits())
-    else:
-        assert list(Text(path, Limits()).lines()) == ["text"]
-
-
-@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "utf-16-be", "utf-16-le"])
-def test_encodings(encoding: str, tmp_path: Path) -> None:
-    """A byte order mark tells the encoding, as Windows writes it, and is no part of the text. It may be missing."""
-    path = tmp_path / "log"
-    path.write_bytes(("\ufeff" * (encoding == "utf-16-be") + "Grüße €\r\n😀").encode(encoding))
-    assert list(Text(path, Limits()).lines()) == ["Grüße €", "😀"]
 
 
 def test_a_line_is_cut_at_a_limit(tmp_path: Path) -> None:

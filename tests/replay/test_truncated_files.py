@@ -1,7 +1,6 @@
 """A trace file that was truncated while the collector had it open begins with zero bytes."""
 
 import gzip
-import json
 
 import pytest
 
@@ -9,20 +8,7 @@ from flocktime.cli.main import main
 from flocktime.replay import LogError, read_log
 from flocktime.replay.formats.text import PIECE
 
-
-def line(service, trace, kind, start_ms, end_ms, **ids):
-    start, end = (str((1_700_000_000 + trace) * 10**9 + ms * 10**6) for ms in (start_ms, end_ms))
-    span = {
-        "traceId": f"{trace:032x}",
-        **ids,
-        "name": "get",
-        "kind": kind,
-        "startTimeUnixNano": start,
-        "endTimeUnixNano": end,
-    }
-    resource = {"attributes": [{"key": "service.name", "value": {"stringValue": service}}]}
-    return json.dumps({"resourceSpans": [{"resource": resource, "scopeSpans": [{"spans": [span]}]}]}) + "\n"
-
+from .span_lines import line
 
 TRACES = "".join(
     line("shop", n, 3, 100, 110, spanId="a" * 16) + line("stock", n, 2, 61, 69, spanId="b" * 16, parentSpanId="a" * 16)

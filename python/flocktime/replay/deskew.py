@@ -54,7 +54,7 @@ from flocktime.replay._skew.offsets import Offsets
 from flocktime.replay._summary import summary_of
 from flocktime.replay.formats import read_spans
 from flocktime.replay.formats._moving import move
-from flocktime.replay.formats._otlp_lines import Lines
+from flocktime.replay.formats._otlp_lines import PIECE, Lines, needs_joining
 from flocktime.replay.formats.json_documents import _refusing_deep_nesting, added_by_escapes, documents, valid_escapes
 from flocktime.replay.formats.json_spans import Place, places
 from flocktime.replay.formats.span_fields import Fields, SpanReader, restore_ends
@@ -130,20 +130,23 @@ class Correction:
             LogError: The input cannot be read.
             OSError: The output cannot be written.
         """
-        if self.is_lines:
+        if self.is_lines and not needs_joining(path, next(contents(path, PIECE), b"")):
             writer = _Writer(self, path, output, on_read)
             write_moved(writer, writer.moves())
         else:
-            output(self.corrected(b"".join(contents(path, -1, on_read))))
+            output(self.corrected(b"".join(contents(path, PIECE, on_read))))
 
-    @_refusing_deep_nesting()
     def corrected(self, data: bytes) -> bytes:
         """Return the JSON documents in ``data`` with corrected times. If no clock is wrong, ``data`` is returned unchanged."""
+        return self._corrected(data, *encoding(data))
+
+    @_refusing_deep_nesting()
+    def _corrected(self, data: bytes, codec: str, errors: str) -> bytes:
         if not self.offsets.moves:
             return data
         parts: list[str] = []
         done = 0
-        text = data.decode(*encoding(data))
+        text = data.decode(codec, errors)
         valid, added = valid_escapes(text), added_by_escapes(text)
         for document in documents(iter((valid,)), lambda _: None):
             source = valid[document.start : document.end]
@@ -152,7 +155,7 @@ class Correction:
                 start, end = (at - bisect(added, at) for at in (document.start, document.end))
                 parts += text[done:start], _dumped(value, source)
                 done = end
-        return "".join((*parts, text[done:])).encode(*encoding(data))
+        return "".join((*parts, text[done:])).encode(codec, errors)
 
     def _move(self, found: Sequence[Place]) -> bool:
         """Move the times of the spans of a document, and return whether any has changed."""
@@ -217,7 +220,7 @@ class _Writer(Lines):
 
     def moved(self, _: int, line: bytes) -> bytes:
         """Correct the times in a line that the compiled backend cannot handle itself."""
-        return self._correction.corrected(line)
+        return self._correction._corrected(line, "utf-8", "surrogateescape")
 
 
 def find_correction(

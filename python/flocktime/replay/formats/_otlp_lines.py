@@ -7,11 +7,14 @@ that the rules for those cases exist only in Python.
 from __future__ import annotations
 
 import json
+import re
 from collections.abc import Callable, Hashable, Iterable, Iterator, Sequence
 from contextlib import suppress
 from functools import cached_property
+from itertools import chain
 from typing import Any, ClassVar, Final, NamedTuple
 
+from flocktime._text.files import encoding_of
 from flocktime.replay._origins import Origin
 from flocktime.replay.formats.json_documents import InvalidJson, documents
 from flocktime.replay.formats.json_spans import Documents
@@ -41,11 +44,16 @@ HEAD: Final = 1 << 16
 
 #: The text of a note in the report. A count is printed before this text.
 DIVIDED: Final = "trace(s) extend over too much of the log, and were judged in parts"
-#: The reason for ignoring a line whose document seems to continue on the next line. Such JSON may well be valid. The fallback
-#: reader could read it, but would apply its size limits to all files.
+#: The reason for ignoring a line whose document seems to continue on the next line, in a file that began as JSON Lines. Such JSON
+#: may well be valid. The fallback reader could read it, but would apply its size limits to all files.
 _INDENTED: Final = (
-    f"the document does not end on this line, which is required beside more than {SMALL >> 20} MiB of JSON Lines. "
-    "Convert indented JSON with jq -c"
+    f"the document does not end on this line, which is required within more than {SMALL >> 20} MiB of JSON Lines. "
+    "Move indented JSON to a file of its own, or convert it with jq -c"
+)
+#: The start of a file whose first document continues on the second line: the first line contains only opening brackets, or the
+#: second line is indented.
+_SEVERAL_LINES: Final = re.compile(
+    rb'(?:\xef\xbb\xbf)?\s*+(?:[\[{][\[{ \t\r]*+\n|[\[{][^\n]*[\[{,][ \t\r]*+\n[ \t]+["\[{])'
 )
 
 #: A minimal valid span. To interpret a few fields on their own, we add them to this span and pass the result to ``SpanReader``.
@@ -93,6 +101,12 @@ def is_small(files: Sequence[FilePath]) -> bool:
     return True
 
 
+def needs_joining(file: FilePath, head: bytes) -> bool:
+    """Whether a file that begins with ``head`` is small, and is indented or not UTF-8. The compiled backend cannot split it."""
+    has_lines = encoding_of(head).startswith("utf-8") and not _SEVERAL_LINES.match(head)
+    return not has_lines and is_small([file])
+
+
 class Lines:
     """The callbacks and settings that the compiled backend uses while it reads files.
 
@@ -122,6 +136,7 @@ class Lines:
         self._on_read = on_read
         self._pieces: Iterator[bytes] | None = None
         self._line = 0  # The approximate number of bytes read since the start of the current line.
+        self._is_joined = False  # Whether the current file is passed on as a single line.
         self._leading = 0  # The number of consecutive unusual lines at the beginning of the file.
         # The Python readers for unusual lines, with one entry for each file opened so far.
         self._files: list[tuple[Text, Documents]] = []
@@ -140,13 +155,9 @@ class Lines:
 
     def read(self) -> bytes:
         """Return the next piece of the current file, or ``b""`` at its end. After ``b""``, the next call opens the next file."""
-        if self._pieces is None:
-            file = self._paths[len(self._files)]
-            text = Text((), Limits())
-            text.file = name_of(file)
-            self._files.append((text, Documents(text.file)))
-            self._pieces, self._line, self._leading = contents(file, PIECE, self._on_read), 0, 0
         try:
+            if self._pieces is None:
+                self._pieces = self._open(self._paths[len(self._files)])
             piece = next(self._pieces, b"")
         except LogError:
             raise Unsuited from None
@@ -201,6 +212,8 @@ class Lines:
         spans: list[Span] = []
         for _, document, *_ in documents(iter((readable,)), without_unused_tags):
             if isinstance(document, InvalidJson):
+                if self._is_joined:  # The rest of the line, and so of the file, would be lost.
+                    raise Unsuited
                 document.line = number
                 if document.is_cut and readable.rstrip().endswith(("{", "[", ",")):
                     document.reason = _INDENTED
@@ -218,6 +231,25 @@ class Lines:
     def notes(self) -> list[str]:
         """Remarks on what was ignored."""
         return [note for text, found in self._files for note in text.notes() + found.notes()]
+
+    def _open(self, file: FilePath) -> Iterator[bytes]:
+        """Begin the next file, and return its pieces.
+
+        A small file that is indented or not UTF-8, such as a download from a trace viewer, becomes a single line of UTF-8.
+        Otherwise the fallback reader would take over, and apply its size limits to the large files beside it.
+        """
+        pieces = contents(file, PIECE, self._on_read)
+        first = next(pieces, b"")
+        self._line = self._leading = 0
+        self._is_joined = needs_joining(file, first)
+        if self._is_joined and self._is_small:
+            raise Unsuited
+        text = Text(file if self._is_joined else (), Limits())
+        text.file = name_of(file)
+        self._files.append((text, Documents(text.file)))
+        if self._is_joined:
+            return iter(["".join(text.pieces()).replace("\n", " ").encode()])
+        return chain([first], pieces)
 
     @cached_property
     def _is_small(self) -> bool:

@@ -1,0 +1,112 @@
+"""Opens the files that commands read: the standard library decompresses them, and chooses their encoding."""
+
+from __future__ import annotations
+
+import io
+import json
+import re
+import zlib
+from collections.abc import Callable, Iterator
+from importlib import import_module
+from typing import TYPE_CHECKING, Final
+
+if TYPE_CHECKING:
+    # PyInstaller cannot see that `unpacked` imports these modules by name.
+    import bz2  # noqa: F401
+    import gzip  # noqa: F401
+    import lzma  # noqa: F401
+
+    from _typeshed import SupportsRead
+
+#: Maps the magic bytes of each compression format to the module that reads it, and to the command that does.
+_COMPRESSED: Final = {
+    rb"\x1f\x8b": ("gzip", "gzip"),
+    rb"BZh[1-9](?:1AY&SY|\x17rE8P\x90)": ("bz2", "bzip2"),
+    rb"\xfd7zXZ\x00": ("lzma", "xz"),
+    rb"\x28\xb5\x2f\xfd": ("compression.zstd", "zstd"),
+}
+_MAGIC_BYTES: Final = 10
+#: Zero bytes that are no part of a UTF-16 or UTF-32 character. A file begins with such a hole if it was truncated while its
+#: writer had it open.
+_HOLE: Final = re.compile(rb"\0{4}|\0+[^\0\xfe][^\0]")
+
+
+class CannotDecompress(Exception):
+    """A compressed file is damaged, or this Python lacks the module for its format."""
+
+
+class CutOff(CannotDecompress):
+    """A compressed file ends too early, for example because it is still being written."""
+
+
+def encoding_of(head: bytes) -> str:
+    """Return the codec for a text that begins with these bytes: UTF-8, UTF-16 or UTF-32, with or without a byte-order mark."""
+    return "utf-8" if _HOLE.match(head) else json.detect_encoding(head)
+
+
+def is_compressed(head: bytes) -> bool:
+    """Return whether a file that begins with these bytes is compressed."""
+    return _compression(head) is not None
+
+
+def unpacked(file: SupportsRead[bytes], size: int, on_read: Callable[[int], object] | None = None) -> Iterator[bytes]:
+    """Yield the content of a file or pipe in pieces of ``size`` bytes, decompressed if necessary. The last piece may be shorter.
+
+    ``on_read`` is called with the number of bytes of each read from ``file``.
+
+    Raises:
+        CannotDecompress: the rest of the file cannot be decompressed. The content before the damage has been yielded.
+    """
+    head = file.read(_MAGIC_BYTES)
+    source = _Rewound(head, file, on_read)
+    compression = _compression(head)
+    if compression is None:
+        yield from iter(lambda: source.read(size), b"")
+        return
+    module, command = compression
+    try:
+        library = import_module(module)
+    except ImportError:
+        raise CannotDecompress(
+            f"it is compressed with {command}, and this Python lacks the module {module}. Decompress it with '{command} -d'"
+        ) from None
+    codec_errors = [getattr(library, name) for name in ("LZMAError", "ZstdError") if hasattr(library, name)]
+    piece = bytearray()
+    problem: CannotDecompress | None = None
+    try:
+        with library.open(source) as content:
+            # `read` would lose what it has decompressed before an error.
+            while part := content.read1(size - len(piece)):
+                piece += part
+                if len(piece) == size:
+                    yield bytes(piece)
+                    piece.clear()
+    except EOFError:
+        problem = CutOff(f"it is cut off or damaged: its {command} data ends too early")
+    except (OSError, zlib.error, *codec_errors) as error:
+        problem = CannotDecompress(f"it is damaged, so {command} cannot decompress it ({error})")
+    if piece:
+        yield bytes(piece)
+    if problem is not None:
+        raise problem
+
+
+def _compression(head: bytes) -> tuple[str, str] | None:
+    return next((names for magic, names in _COMPRESSED.items() if re.match(magic, head)), None)
+
+
+class _Rewound(io.RawIOBase):
+    """Replays the bytes that were already read from a file. This replaces ``seek(0)``, which a pipe does not support."""
+
+    def __init__(self, head: bytes, file: SupportsRead[bytes], on_read: Callable[[int], object] | None) -> None:
+        self._head = io.BytesIO(head)
+        self._file = file
+        self._on_read = on_read
+
+    def read(self, size: int = -1) -> bytes:
+        """Read the first bytes again, and then the rest."""
+        data = self._head.read(size)
+        data += self._file.read(size - len(data))
+        if data and self._on_read is not None:
+            self._on_read(len(data))
+        return data

@@ -1,0 +1,164 @@
+"""All commands read the same compression formats and encodings, with bounded memory."""
+
+import bz2
+import gzip
+import io
+import json
+import lzma
+import shlex
+import subprocess
+import sys
+import tracemalloc
+from pathlib import Path
+
+import pytest
+
+from flocktime._backend import BACKEND
+from flocktime._text.files import encoding_of, unpacked
+from flocktime.cli.main import main
+from flocktime.replay import Limits, LogError, _reading, read_log
+from flocktime.replay.deskew import find_correction
+from flocktime.replay.formats import _otlp_lines
+from tests.replay.span_lines import line
+
+LIBRARIES = [gzip, bz2, lzma]
+if sys.version_info >= (3, 14):
+    from compression import zstd
+
+    LIBRARIES.append(zstd)
+every_library = pytest.mark.parametrize("library", LIBRARIES, ids=lambda library: library.__name__)
+ENCODINGS = ["utf-8-sig", "utf-16", "utf-16-le", "utf-16-be", "utf-32", "utf-32-le", "utf-32-be"]
+LOG = "2026-03-01T12:00:00Z Grüße\n2026-03-01T12:00:01Z 😀\n"
+
+
+def traces(numbers, server="stock"):
+    """Return calls to a server whose clock is 40 ms behind."""
+    return "".join(
+        line("shop", n, 3, 100, 110, spanId="a" * 16)
+        + line(server, n, 2, 61, 69, spanId="b" * 16, parentSpanId="a" * 16)
+        for n in numbers
+    )
+
+
+@pytest.fixture(autouse=True)
+def in_a_folder(tmp_path, monkeypatch):
+    monkeypatch.chdir(tmp_path)
+
+
+@pytest.mark.parametrize("command", ["merge", "replay", "deskew", "tail"])
+def test_compression_and_encoding_change_no_result(command, capsys):
+    """This includes files that consist of several compressed parts."""
+
+    def run(content):
+        Path("input").write_bytes(content)
+        options = ["--output", "output"] if command == "deskew" else []
+        return main([command, "input", *options]), capsys.readouterr()
+
+    text = LOG if command == "merge" else traces(range(1, 6))
+    data = text.encode()
+    expected = run(data)
+    assert expected[0] == 0
+    for library in LIBRARIES:
+        assert run(library.compress(data[:30]) + library.compress(data[30:])) == expected, library
+    for encoding in ENCODINGS:
+        assert run(text.encode(encoding)) == expected, encoding
+    assert run(gzip.compress(text.encode("utf-16")) + bytes(20)) == expected
+
+
+def test_compressed_traces_on_standard_input():
+    """A pipe cannot be rewound after its magic bytes were read."""
+    data = lzma.compress(traces(range(1, 6)).encode())
+    done = subprocess.run(
+        [sys.executable, "-m", "flocktime", "deskew", "-"], input=data, capture_output=True, check=True
+    )
+    assert done.stdout.count(b"moved_by") == 5
+
+
+@pytest.mark.parametrize("zeros", range(1, 6))
+def test_leading_zeros_are_no_wide_encoding(zeros):
+    """They remain when a file is truncated while its writer has it open."""
+    assert encoding_of(bytes(zeros) + LOG.encode()) == "utf-8"
+
+
+@every_library
+def test_progress_counts_compressed_bytes(library):
+    """The pieces have the requested size, however well the file is compressed."""
+    packed, sizes = library.compress(bytes(2500)), []
+    assert [len(piece) for piece in unpacked(io.BytesIO(packed), 1000, sizes.append)] == [1000, 1000, 500]
+    assert sum(sizes) == len(packed)
+
+
+@every_library
+def test_a_file_beyond_the_limit_is_refused_before_it_is_decompressed(library):
+    """The file expands to 200 MiB."""
+    Path("input").write_bytes(library.compress(b" " * (1 << 20)) * 200)
+    tracemalloc.start()
+    try:
+        with pytest.raises(LogError, match="larger than 1 MiB: raise max_mib"):
+            read_log("input", limits=Limits(max_mib=1))
+        peak = tracemalloc.get_traced_memory()[1]
+    finally:
+        tracemalloc.stop()
+    assert peak < 20 << 20
+
+
+def test_much_leading_white_space_is_not_called_empty():
+    """The format is recognised by the start of the text."""
+    Path("input").write_text(" " * 200_000 + traces([1]))
+    with pytest.raises(LogError, match="characters of white space: remove them"):
+        read_log("input")
+
+
+@every_library
+def test_damage_is_a_log_error(library):
+    """Commands print that error as one line, whereas the codec's own error would end them with a traceback."""
+    Path("input").write_bytes(library.compress(b"text")[:10] + b"\xff" * 200)
+    with pytest.raises(LogError, match="it is damaged"):
+        read_log("input")
+
+
+def test_a_compressed_trace_file_that_is_cut_off_keeps_its_spans():
+    """The collector may still be writing it."""
+    Path("input").write_bytes(gzip.compress(traces([1, 2]).encode()) + gzip.compress(traces([3]).encode())[:60])
+    recording = read_log("input")
+    assert len(recording.events) == 8
+    assert "ends in the middle" in recording.notes[0]
+
+
+@pytest.mark.parametrize("command", ["merge", "replay"])
+def test_a_missing_module_names_a_command(command, monkeypatch, capsys):
+    """Python reads zstd only since version 3.14."""
+    monkeypatch.setitem(sys.modules, "compression.zstd", None)
+    Path("input").write_bytes(b"\x28\xb5\x2f\xfd\x04\x00")
+    assert main([command, "input"]) != 0
+    assert "Decompress it with 'zstd -d'" in capsys.readouterr().err
+
+
+@pytest.mark.skipif(BACKEND == "pure", reason="long files need the compiled backend")
+@pytest.mark.parametrize(("indent", "encoding"), [(2, "utf-8"), (0, "utf-8-sig"), ("\t", "utf-16"), (None, "utf-16")])
+def test_a_download_beside_a_large_file_is_read(indent, encoding, monkeypatch, capsys):
+    """It is corrected like the other file, keeps its layout, and does not bring the size limits back."""
+    large = traces(range(2, 40))
+    monkeypatch.setattr(_reading, "LONG", len(large) // 2)
+    monkeypatch.setattr(_otlp_lines, "SMALL", len(large) // 2)
+    download = "".join(json.dumps(json.loads(each), indent=indent) + "\n" for each in traces([1]).splitlines())
+    Path("output").mkdir()
+    Path("large.jsonl").write_text(large)
+    Path("download.json").write_text(download, encoding=encoding, newline="\r\n")
+    assert main(["deskew", "large.jsonl", "download.json", "--output", "output"]) == 0
+    assert "ignored" not in capsys.readouterr().err
+    corrected = Path("output/download.json").read_text(encoding=encoding)
+    assert corrected.count("moved_by") == 1
+    if indent:
+        assert corrected.count("\n") >= download.count("\n")
+    assert main(["replay", "large.jsonl", "download.json"]) == 0
+    assert find_correction(["large.jsonl", "download.json"]).is_lines
+
+
+def test_the_suggested_reference_can_be_pasted(capsys):
+    """The name of a service can contain anything that a shell interprets."""
+    name = "Bob's $(stock) service"
+    Path("input").write_text(traces(range(1, 6), name))
+    assert main(["deskew", "input", "--output", "output"]) == 0
+    advice = capsys.readouterr().err.partition("otherwise use ")[2].splitlines()[0]
+    assert shlex.split(advice) == ["--reference", name]
