@@ -49,11 +49,11 @@ def test_events_and_corrections(browser: Browser) -> None:
         feed.publish([*buffer.drain(), *run.feed(records)], buffer.watermark)
 
     nested: list[object] = []
-    for _ in range(900):  # deeper ones could exhaust the stack of the browser
+    for _ in range(900):  # near the limit of the JSON encoder
         nested = [nested]
     publish({"at": 1, "received": 1, "path": MARKUP}, {"at": 70, "received": 70, "path": "/cart", "nested": nested})
     with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
-        page.get_by_text("path /cart, nested [[[[[[[[…]]]]]]]]").wait_for()
+        page.get_by_text("path /cart, nested " + "[" * 901 + "]" * 901).wait_for()
         assert texts(page, "h1, #events h2") == [
             "Events of this service",
             "Stream windows",
@@ -76,6 +76,58 @@ def counted(keys: Iterable[object]) -> EventFeed:
     feed = EventFeed()
     feed.publish(list(windows.run([{"at": 0, "key": key} for key in keys])))
     return feed
+
+
+def published(*events: object) -> EventFeed:
+    feed, clock = EventFeed(), Clock()
+    feed.publish([(clock.now(), event) for event in events])
+    return feed
+
+
+def test_each_event_has_its_own_text(browser: Browser) -> None:
+    """Nesting, types, empty values and invisible characters can all be told apart."""
+    expected = [
+        ({"order": {"id": 7, "qty": 2}, "id": 9}, "order {id 7, qty 2}, id 9"),
+        ({"order": {"id": 7}, "qty": 2, "id": 9}, "order {id 7}, qty 2, id 9"),
+        ({}, "{}"),
+        ("{}", '"{}"'),
+        ("", '""'),
+        (None, "null"),
+        ([{}, [], {"a": 1}], "[{}, [], {a 1}]"),
+        ({"id": 9}, "id 9"),
+        ({"id": "9"}, 'id "9"'),
+        ("id 9", '"id 9"'),
+        ({"a": "b c"}, "a b c"),
+        ({"a b": "c"}, '"a b" c'),
+        ({"a": "b, c d"}, 'a "b, c d"'),
+        ("a  b", '"a  b"'),
+        ("\u200b\u202e\n", r'"\u200b\u202e\n"'),
+    ]
+    feed = published(*(event for event, _ in expected))
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
+        page.locator(EVENTS).nth(len(expected) - 1).wait_for()
+        assert of_each(page, f"{EVENTS} div", "cell => cell.innerText") == [text for _, text in expected]
+
+
+def test_the_filter_searches_whole_events(browser: Browser) -> None:
+    """A long event is shown whole. The filter finds its middle, and characters that the page escapes."""
+    long = "\U0001f600" * 500 + "needle" + "\U0001f600" * 500
+    feed = published(long, 'say "hi" to C:\\', "other")
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
+        for typed, shown in {"NEEDLE": long, '"hi" to c:\\': r'"say \"hi\" to C:\\"'}.items():
+            page.get_by_role("searchbox").fill(typed)
+            until(lambda shown=shown: texts(page, f"{EVENTS} div") == [shown])
+        page.get_by_text("The filter finds 1 of the 3 rows since").wait_for()
+
+
+def test_a_long_key_is_cut_between_letters(browser: Browser) -> None:
+    """An emoji of several code points stays whole, and the page says how much it has omitted."""
+    family = "\U0001f468\u200d\U0001f469\u200d\U0001f467"
+    feed = counted([family * 100])
+    with served(LivePage(feed=feed, private_only=True)) as server, opened(browser, f"{server.url}/") as page:
+        assert texts(page, f"{WINDOWS} td:first-child") == [
+            f"{family * 25} [504 characters omitted] {family * 12} requests"
+        ]
 
 
 def test_large_numbers_keep_their_digits(browser: Browser) -> None:
@@ -238,10 +290,10 @@ def test_an_open_page_does_not_grow(browser: Browser, campaign: bool) -> None:
         for note in [""] * (90 if campaign else 2) + ["x" * 60_000]:
             last = publish(300 if note else 4000, note)
             page.get_by_text(last).wait_for()
-            # The tables stand still under the pointer. Each redraw after the collection would add garbage to the count.
-            page.locator("#events tbody").last.hover()
+            # Each redraw after the collection would add garbage to the count.
+            page.get_by_role("button", name="Pause").click()
             tools.send("HeapProfiler.collectGarbage")
             metrics = {each["name"]: each["value"] for each in tools.send("Performance.getMetrics")["metrics"]}
             assert metrics["JSHeapUsedSize"] < 10_000_000
             assert metrics["Nodes"] < 1500
-            page.mouse.move(0, 0)
+            page.get_by_role("button", name="Resume").click()

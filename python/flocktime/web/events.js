@@ -1,137 +1,166 @@
 // The events and stream windows of a service. The page stays open for days, so that everything here has a limit.
 
+import { arrange, html, isSelected, say, svg } from "./elements.js";
 import { events, text } from "./flocktime.js";
-import { html, svg } from "./live_page.js";
+import { eventText, matcher, nodes, readable, short } from "./readable.js";
 
-const KEPT = 1000; // events that the filter searches
-const LENGTH = 300; // characters of an event
+const KEPT = 2000; // events that the filter searches
+const CHARACTERS = 2_000_000; // of all these events
 const PANES = 4000; // windows that the filter searches
 const BARS = 40; // windows in a picture
 const ROWS = 20; // in each table
 const REDRAW_MS = 250;
-const ISOLATION = /[\u2068\u2069]/g; // marks around a text whose direction must not change what is beside it
+const RETRY_MS = 3000; // after the server has refused the request
 
 let panes = new Map(); // by key and window
-let list = [];
-let reached = ""; // the time up to which all events are here
-let isChanged = false;
+const list = [];
+let characters = 0; // in the list
+let eventRows = new Map(); // the visible rows, by their entry in the list
+let position; // the id of the last message
+let began = ""; // the date and time of the first message, before which the page knows nothing
+let reached = ""; // the time of the last message
+let gaps = 0;
+let latestGap = ""; // where it is, in words
+let connectionProblem = "";
+let isChanged = true;
 let areKeysMissing = false; // because of the limit
 
-export async function showEvents(section) {
+/** The date and time of a timestamp. The id zero, which belongs to an empty feed, has no time. */
+const dateTime = (stamp) => (/^0+$/.test(stamp) ? "" : text(stamp).slice(6, 32).replace("T", " "));
+
+/** Fill the section with events until the page is closed. `pauseSign` is visible wherever the user has scrolled. */
+export function showEvents(section, pauseSign) {
   const filter = html("input", { type: "search", placeholder: "Show only …", ariaLabel: "Show only rows with this text" });
+  const pause = html("button", {}, "Pause");
   const [rows, results] = [html("tbody", {}), html("tbody", {})];
   const [more, note] = [html("caption", {}), html("p", {})];
-  section.append(html("h2", {}, "Stream windows"), html("table", {}, more, results));
-  section.append(html("h2", {}, "Events in timestamp order"), filter, html("table", {}, rows), note);
+  const gapSign = html("p", { className: "problem", role: "status" });
+  const connectionSign = html("p", { className: "problem", role: "status" });
+  section.append(gapSign, connectionSign, html("h2", {}, "Stream windows"), html("table", {}, more, results));
+  section.append(html("h2", {}, "Events in timestamp order"), html("div", { className: "controls" }, filter, pause));
+  section.append(html("table", {}, rows), note);
   section.hidden = false;
 
-  filter.oninput = () => { isChanged = true; };
+  let isPaused = false;
+  let isFilterChanged = false;
+  filter.oninput = () => { isFilterChanged = true; };
+  pause.onclick = () => {
+    isPaused = !isPaused;
+    say(pause, isPaused ? "Resume" : "Pause");
+  };
   setInterval(() => {
-    if (!isChanged || section.querySelector("tbody:hover")) return;
-    isChanged = false;
-    const isWanted = (content) => content.replace(ISOLATION, "").toLowerCase().includes(filter.value.toLowerCase());
-    const found = list.filter(({ content }) => isWanted(content));
-    rows.replaceChildren(...found.slice(-ROWS).map(eventRow));
-    const latest = found.length > ROWS ? ` These are the latest ${ROWS} of ${found.length} events since ${list[0].time}.` : "";
-    note.textContent = `Complete up to ${reached} UTC.${latest} The tables stand still while you point at them.`;
-    const all = series().filter(({ label }) => isWanted(label));
-    const shown = all.slice(0, ROWS).sort((one, other) => (one.label < other.label ? -1 : 1));
-    results.replaceChildren(...shown.map(seriesRow));
-    const hidden = all.length > ROWS ? `${all.length - ROWS} more rows have smaller results. The field below finds them. ` : "";
-    const missing = areKeysMissing ? `Keys with small or old results are missing: the page keeps ${PANES} windows.` : "";
-    more.textContent = hidden + missing;
-  }, REDRAW_MS);
-
-  try {
-    for (let after; ; after = await follow(after)) {
-      while (document.hidden) await changed();
+    say(gapSign, gapWarning());
+    say(connectionSign, connectionProblem);
+    let reason = "";
+    if (isPaused) reason = "The events are paused until you press Resume.";
+    else if ([results, more, rows, note].some(isSelected)) reason = "The events are paused while you select text.";
+    say(pauseSign, reason);
+    if (gaps && note.textContent.startsWith("Complete")) say(note, ""); // also during a pause
+    if (isFilterChanged || (isChanged && !reason)) {
+      isChanged = isFilterChanged = false;
+      drawEvents(rows, note, filter.value);
+      drawWindows(results, more, filter.value);
     }
-  } catch (error) {
-    section.append(html("p", {}, `No further events: ${error.message}. Reload the page to try again.`));
-  }
+  }, REDRAW_MS);
+  follow();
 }
 
-const changed = () => new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+function gapWarning() {
+  if (!gaps) return "";
+  return `Events may be missing. The feed has reported ${gaps === 1 ? "a gap" : `${gaps} gaps, the latest`} ${latestGap}.`;
+}
 
-/** Read events until the tab is hidden, because browsers open only six connections to a server. Returns the last timestamp. */
-async function follow(after) {
-  const reader = events("events", { after, resume: true }).getReader();
-  changed().then(() => reader.cancel());
+function drawEvents(rows, note, typed) {
+  const isWanted = matcher(typed);
+  const found = list.filter(({ content }) => isWanted(content));
+  eventRows = new Map(found.slice(-ROWS).map((entry) => [entry, eventRows.get(entry) ?? eventRow(entry)]));
+  arrange(rows, [...eventRows.values()]);
+
+  const sentences = [];
+  if (!reached) sentences.push("Waiting for events.");
+  else if (gaps) sentences.push(`Received up to ${reached} UTC, with ${gaps === 1 ? "a gap" : "gaps"}.`);
+  else sentences.push(`Complete up to ${reached} UTC, starting at ${began}.`);
+  const since = list.find(({ time }) => time)?.time;
+  if (typed && since) sentences.push(`The filter finds ${found.length} of the ${list.length} rows since ${since}.`);
+  if (found.length > ROWS) sentences.push(`Only the latest ${ROWS} are shown.`);
+  say(note, sentences.join(" "));
+}
+
+function drawWindows(results, more, typed) {
+  const isWanted = matcher(typed);
+  const all = series().filter(({ label }) => isWanted(label));
+  const shown = all.slice(0, ROWS).sort((one, other) => (one.label < other.label ? -1 : 1));
+  results.replaceChildren(...shown.map(seriesRow));
+  const hidden = all.length > ROWS ? `${all.length - ROWS} more rows have smaller results. The field below finds them. ` : "";
+  const missing = areKeysMissing ? `Keys with small or old results are missing: the page keeps ${PANES} windows.` : "";
+  say(more, hidden + missing);
+}
+
+/** Read events while the tab is visible, because browsers open only six connections to a server. */
+async function follow() {
+  let reader;
+  document.addEventListener("visibilitychange", () => document.hidden && reader?.cancel());
+  const onretry = () => { connectionProblem = "The feed was interrupted. Waiting for its next message."; };
   for (;;) {
-    const { done, value } = await reader.read();
-    if (done) return after;
-    after = value.stamp;
-    if (!/^0+$/.test(after)) take(value); // the watermark of an empty feed has no time
+    while (document.hidden) await new Promise((resolve) => document.addEventListener("visibilitychange", resolve, { once: true }));
+    try {
+      reader = events("events", { after: position, resume: true, onretry }).getReader();
+      for (let next; !(next = await reader.read()).done; ) take(next.value);
+    } catch (error) { // A proxy may answer with status 404 while the service restarts.
+      reader = undefined;
+      connectionProblem = `No further events: ${error.message}. The page keeps trying.`;
+      await new Promise((resolve) => setTimeout(resolve, RETRY_MS));
+    }
   }
 }
 
 function take({ stamp, type, data }) {
-  const time = text(stamp).slice(17, 32);
-  reached = time.slice(0, 8);
+  const at = dateTime(stamp);
+  position = stamp;
+  began ||= at.slice(0, 19);
+  reached = at.slice(11, 19);
+  connectionProblem = "";
   isChanged = true;
-  if (type === "watermark") return;
-  if (type === "pane") {
-    const { key, window, series, start, kind, replaces } = data;
-    for (const old of replaces) panes.delete(series + old);
-    const value = Object.entries(data.value).map(([name, result]) => [name, typeof result === "number" ? result : short(result)]);
-    const label = key === null ? "" : `${short(key, unambiguous)} `;
-    panes.set(series + window, { series, label, start, kind, value, weight: Math.abs(value[0]?.[1]) || 0 });
-    if (panes.size > 2 * PANES) { // the latest windows stay, and of one window the greatest results
-      const order = ([, one], [, other]) => byStart(other, one) || other.weight - one.weight;
-      const all = panes;
-      panes = new Map([...all].sort(order).slice(0, PANES));
-      const keys = (some) => new Set([...some.values()].map(({ series }) => series)).size;
-      areKeysMissing ||= keys(panes) < keys(all);
-    }
-  } else {
-    list.push({ time, type, content: describe(type, data) });
-    if (list.length > 2 * KEPT) list = list.slice(-KEPT);
+  if (type === "gap") {
+    const after = dateTime(data.after).slice(0, 19);
+    gaps += 1;
+    latestGap = after ? `after ${after}\u00a0UTC` : "at its start";
+  }
+  if (type === "pane") keepPane(data);
+  else if (type !== "watermark") keepEvent({ time: at.slice(11), type, content: describe(type, data) });
+}
+
+function keepEvent(entry) {
+  list.push(entry);
+  characters += entry.content.length;
+  while (list.length > KEPT || characters > CHARACTERS) characters -= list.shift().content.length;
+}
+
+function keepPane(data) {
+  const { key, window, series, start, kind, replaces } = data;
+  for (const old of replaces) panes.delete(series + old);
+  const value = Object.entries(data.value).map(([name, result]) => [name, typeof result === "number" ? result : short(result)]);
+  const label = key === null ? "" : `${short(key)} `;
+  panes.set(series + window, { series, label, start, kind, value, weight: Math.abs(value[0]?.[1]) || 0 });
+  if (panes.size > 2 * PANES) { // the latest windows stay, and of one window the greatest results
+    const order = ([, one], [, other]) => byStart(other, one) || other.weight - one.weight;
+    const all = panes;
+    panes = new Map([...all].sort(order).slice(0, PANES));
+    const keys = (some) => new Set([...some.values()].map(({ series }) => series)).size;
+    areKeysMissing ||= keys(panes) < keys(all);
   }
 }
 
 function describe(type, data) {
   if (type === "gap") return "Earlier events are missing.";
-  if (type === "aside") return `Missing in its window (${short(data.error ?? data.reason)}): ${short(data.record)}`;
-  return short(data);
+  if (type === "aside") return `Missing in its window (${readable(data.error ?? data.reason)}): ${eventText(data.record)}`;
+  return eventText(data);
 }
 
-/** The beginning and end of a value as text. It is a copy, because a slice would keep the whole text in memory. */
-function short(value, show = isolated) {
-  const content = readable(value, show);
-  if (content.length <= LENGTH) return content;
-  const end = content.slice(-99);
-  const opening = /^[^\u2068]*\u2069/.test(end) ? "\u2068" : ""; // its own is in the part that is left out
-  return [...content.slice(0, LENGTH - 99), "\u2069 … ", opening, ...end].join("");
-}
-
-/** A text in a key. It is in quotes if it looks like a number, or like several values. */
-function unambiguous(text) {
-  const isNumber = !isNaN(text) && !/^-?\d{16,}$/.test(text); // large integers arrive as text
-  return isolated(isNumber || /^(true|false|null)$|^\s|\s$|\s\s|[^\S ]|[",[\]]/.test(text) ? JSON.stringify(text) : text);
-}
-
-/** A text without marks of its own, and between marks if it has letters that are written from right to left. */
-function isolated(text) {
-  const shown = text.replace(/\p{Bidi_C}/gu, "\ufffd");
-  return /[\u0590-\u08ff\ufb1d-\ufefc\u{10800}-\u{1efff}]/u.test(shown) ? `\u2068${shown}\u2069` : shown;
-}
-
-function readable(value, show, depth = 9) {
-  if (typeof value === "string") return show(value);
-  if (!value || typeof value !== "object") return String(value);
-  if (!depth) return "…"; // deeper recursion could exhaust the stack
-  if (Array.isArray(value)) return `[${value.map((each) => readable(each, show, depth - 1)).join(", ")}]`;
-  return Object.entries(value).map(([name, each]) => `${isolated(name)} ${readable(each, show, depth - 1)}`).join(", ");
-}
-
-/** A table cell, in which each text between marks has an element of its own. */
-function cell(className, content) {
-  const parts = String(content).split(/\u2068(.*?)\u2069/s).map((part) => part.replace(ISOLATION, ""));
-  return html("td", { className }, ...parts.map((part, i) => (i % 2 ? html("bdi", {}, part) : part)));
-}
+const cell = (className, content) => html("td", { className }, ...nodes(content));
 
 function eventRow({ time, type, content }) {
-  return html("tr", { className: type }, cell("time", time), cell("", content));
+  return html("tr", { className: type }, cell("time", time), html("td", {}, html("div", {}, ...nodes(content))));
 }
 
 const byStart = ({ start: one }, { start: other }) => (one === other ? 0 : one < other ? -1 : 1);

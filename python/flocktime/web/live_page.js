@@ -1,5 +1,8 @@
 // Asks for the status each second. Names in it come from the network: set them as text, never as HTML.
 
+import { html, isSelected, say, svg } from "./elements.js";
+import { showEvents } from "./events.js";
+
 const HISTORY_MS = 15 * 60_000;
 const MINUTE_MS = 60_000;
 const PATIENCE_MS = 4000;
@@ -16,32 +19,8 @@ let latest; // the latest answer
 let answeredMs = performance.now();
 let samples = []; // { at, clocks: Map of key to [offset, error bound] }
 let selected = null; // the key of the clock whose last minute is shown
-let events;
 
 const utc = (ms) => new Date(ms).toISOString().slice(11, 19);
-
-export function svg(name, attributes, ...children) {
-  const made = document.createElementNS("http://www.w3.org/2000/svg", name);
-  for (const [key, value] of Object.entries(attributes)) made.setAttribute(key, value);
-  made.append(...children);
-  return made;
-}
-
-export function html(name, properties, ...children) {
-  const made = Object.assign(document.createElement(name), properties);
-  made.append(...children);
-  return made;
-}
-
-/** A text that may break before the port of an address, and not within it. */
-const breakable = (text) => text.split(/(?=:\d{3,5}(?![\d:]))/).flatMap((part, i) => (i ? [html("wbr"), part] : [part]));
-
-/** Set a text, of which the second part is emphasised. An unchanged one stays: it may be selected, or be read out again. */
-function say(target, before, name = "", after = "") {
-  if (target.textContent !== before + name + after) {
-    target.replaceChildren(...breakable(before), ...(name ? [html("b", {}, ...breakable(name))] : []), after);
-  }
-}
 
 /** The server's answer, or a text that says why there is none. */
 async function ask() {
@@ -64,7 +43,8 @@ async function poll() {
   const isSilent = performance.now() - answeredMs > PATIENCE_MS;
   document.documentElement.classList.toggle("stale", isSilent);
   if (isSilent) { // the only judgement that the server cannot make
-    setTitle("unknown", "", latest?.name ?? "The node", " does not answer.");
+    setTitle("unknown", "", latest?.name ?? "The server", " does not answer.");
+    say(find("clocks-paused"), "");
     say(find("reason"), latest ? `${answer} The values are from ${utc(latest.time)} UTC.` : answer);
     say(find("remedy"), "Check that its process runs, and the network.");
   }
@@ -79,8 +59,8 @@ function setTitle(tone, ...parts) {
 }
 
 function show(answer) {
-  if (answer.feed) events ??= import("./events.js").then((module) => module.showEvents(find("events")));
-  if (!answer.verdict) return setTitle("good", "Events of this service"); // it has no flock
+  if (answer.feed && find("events").hidden) showEvents(find("events"), find("events-paused"));
+  if (!answer.verdict) return showWithoutFlock();
   const { verdict, name, clocks, more, now_ms, time_us } = answer;
   latest = { ...answer, time: time_us === null ? Date.now() : time_us / 1000 };
   for (const { keys, rows } of answer.history) {
@@ -90,6 +70,12 @@ function show(answer) {
   }
   // After a restart of the host, earlier samples seem to be from the future.
   samples = samples.filter(({ at }) => at > now_ms - HISTORY_MS && at <= now_ms);
+
+  // A selection never hides a new headline.
+  const isSameHeadline = find("title").textContent === verdict.title.join("");
+  const isPaused = isSameHeadline && [document.querySelector("header"), find("history"), find("clocks")].some(isSelected);
+  say(find("clocks-paused"), isPaused ? "The clocks are paused while you select text." : "");
+  if (isPaused) return;
 
   setTitle(verdict.tone, ...verdict.title);
   say(find("source"), `flocktime, as ${name} sees it at ${utc(latest.time)}\u00a0UTC`);
@@ -103,6 +89,15 @@ function show(answer) {
   find("history").hidden = find("clocks").hidden = false;
   showTable(clocks);
   if (!document.hidden) draw();
+}
+
+/** Remove what earlier answers have left: an error, or the clocks from before a restart. */
+function showWithoutFlock() {
+  latest = undefined;
+  setTitle("good", "Events of this service");
+  say(find("source"), "flocktime");
+  for (const id of ["reason", "remedy", "warnings", "clocks-paused"]) say(find(id), "");
+  find("history").hidden = find("clocks").hidden = true;
 }
 
 function showTable(clocks) {
