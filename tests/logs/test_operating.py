@@ -118,7 +118,7 @@ def test_times_as_people_type_them(typed, zone, merge) -> None:
 def test_ages_and_unix_times(typed, monkeypatch) -> None:
     """They need no note."""
     monkeypatch.setattr("time.time", lambda: 1_795_400_000 + 5400)
-    assert time_range(instant(typed), None, None, 0) == (1_795_400_000_000_000, float("inf"), "")
+    assert time_range(instant(typed), None, None, 0)[:3] == (1_795_400_000_000_000, float("inf"), "")
 
 
 def test_one_line_for_each_kind_of_note(merge) -> None:

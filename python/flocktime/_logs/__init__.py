@@ -22,7 +22,9 @@ are parsed as Latin-1, with one character per byte.
 | ``stamps`` | decides which timestamp is the line's own, and which are only mentioned |
 | ``layouts`` | learns where a source writes its ordinary time |
 | ``times`` | converts a written time to microseconds |
+| ``zones`` | looks up the zones that times state by name |
 | ``date_order`` | decides whether a file writes the day or the month first |
+| ``buffering`` | finds when a line was written, if its wrapper received it later |
 | ``keys`` | gives each line its key |
 | ``time_formats``, ``format_keys`` | compute the keys with the user's ``--time-format`` in place of ``layouts`` |
 | ``sorting`` | sorts any number of lines in limited memory |

@@ -20,8 +20,15 @@ Fields = dict[str, str]
 #: The names of time fields. If ``time_paths`` finds two fields equally good, it prefers the name that is listed first.
 TIME_NAMES: Final = (
     *("timestamp", "time", "ts", "realtimetimestamp", "timeunixnano", "timegenerated", "timeiso8601", "timelocal"),
-    *("eventtime", "logtime", "starttime", "datetime", "asctime", "t", "date"),
+    *("eventtime", "logtime", "datetime", "asctime", "t", "date", "starttime"),
 )
+#: More names of time fields. They are common in data too, so they count only at the top level of a JSON row.
+_TOP_LEVEL_TIME_NAMES: Final = (
+    *("timemillis", "created", "writtenat", "msec", "startedat"),
+    *("requestreceivedtimestamp", "edgestarttimestamp", "lasttimestamp"),
+)
+#: The names that ``time_paths`` ranks last, in this order.
+_LAST_TIME_NAMES: Final = (*_TOP_LEVEL_TIME_NAMES, "starttime")
 TEXT_NAMES: Final = (
     "log",
     "message",
@@ -39,7 +46,8 @@ _SOURCE_NAMES: Final = (
     *("host", "hostname", "service", "servicename", "app", "pod", "podname", "container", "containername"),
     *("logstream", "logstreamname", "syslogidentifier", "pid", "filename", "stream"),
 )
-_LOGFMT: Final = re.compile(r"[\w.]+=")
+_JSON_TIME_NAMES: Final = frozenset((*TIME_NAMES, *_TOP_LEVEL_TIME_NAMES))
+LOGFMT: Final = re.compile(r"[\w.]+=")
 #: Maps a byte value in decimal to its character, such as "65" to "A". The keys are strings, because ``_decode`` returns numbers
 #: as strings.
 _CHARACTERS: Final = {str(byte): chr(byte) for byte in range(256)}
@@ -70,7 +78,7 @@ def fields_of_json(line: str) -> Fields | None:
             if isinstance(value, str):
                 plain = plain_name(f"{parent.rpartition('/')[2]}.name" if name == "name" else name)
                 fields.setdefault(plain, value)
-                if plain in TIME_NAMES:
+                if plain in _JSON_TIME_NAMES and (not parent or plain in TIME_NAMES):
                     fields.setdefault(f"{parent}/{name}", value)
             elif isinstance(value, tuple):
                 objects.append((f"{parent}/{name}", value))
@@ -81,7 +89,7 @@ def fields_of_json(line: str) -> Fields | None:
 
 def fields_of_logfmt(line: str) -> Fields:
     """Return the fields that may contain the time of a logfmt line."""
-    if not _LOGFMT.match(line):
+    if not LOGFMT.match(line):
         return {}
     pairs = reversed(FIELD.findall(re.sub(r"='?([\d/-]{10} \d\d:[^\s']+)'?", r'="\1"', line)))
     return {f"/{name}": value.strip("\"'") for name, value in pairs if plain_name(name) in TIME_NAMES}
@@ -112,7 +120,8 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
     1. The field has a valid time in more rows.
     2. Its times include a date.
     3. Its times are mostly sorted.
-    4. It is less deeply nested.
+    4. Its name is rare in data, unlike ``created`` or ``start_time``.
+    5. It is less deeply nested.
     """
     written = [times_of(fields) for fields in rows]
 
@@ -122,8 +131,10 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
         up, down = sum(a < b for a, b in pairwise(seconds)), sum(a > b for a, b in pairwise(seconds))
         is_shuffled = 8 * min(up, down) > len(seconds)
         name = plain_name(path.rpartition("/")[2])
-        preference = (*TIME_NAMES, name).index(name)
-        return -len(seconds), "date" in times.assumed, is_shuffled, path.count("/"), "@" not in path, preference
+        may_be_data = name in _LAST_TIME_NAMES
+        preference = (*_LAST_TIME_NAMES, *TIME_NAMES, name).index(name)
+        lacks_date = "date" in times.assumed
+        return -len(seconds), lacks_date, is_shuffled, may_be_data, path.count("/"), "@" not in path, preference
 
     return sorted({path: None for row in written for path in row}, key=rank)
 
@@ -154,12 +165,15 @@ class RowReader:
 
     Attributes:
         paths: The result of ``time_paths`` for the sample.
+        has_times: Whether at least half of the sample has a time or a timestamp. Otherwise, the rows' times are data.
     """
 
     def __init__(self, sample: Sequence[Fields]) -> None:
-        self.paths = time_paths(sample)
+        self.paths, stamps = time_paths(sample), stamp_names(sample)
+        timed = [fields for fields in sample if times_of(fields) or not fields.keys().isdisjoint(stamps)]
+        self.has_times = 2 * len(timed) >= len(sample)
         # Most rows of a file have the same fields, so the roles are found once for each list of names.
-        self._roles = lru_cache(maxsize=256)(partial(_roles, stamp_names(sample), self.paths))
+        self._roles = lru_cache(maxsize=256)(partial(_roles, stamps, self.paths))
 
     def describe(self, fields: Fields) -> tuple[str, str, str]:
         """Return a row's source, its time, and the first line of its text.

@@ -12,6 +12,7 @@ from typing import Final, NamedTuple
 
 from flocktime._logs.places import first_key, time_of
 from flocktime._logs.times import SECOND_US, Times
+from flocktime._logs.zones import CERTAIN
 from flocktime._text.iso_times import iso_time
 from flocktime.cli._shared.console import CommandError
 
@@ -26,6 +27,8 @@ class _Reading(NamedTuple):
     us: int
     #: What the text has left open, as in ``Times.assumed``.
     assumed: frozenset[str] = frozenset()
+    #: The ambiguous zone that the text states, such as ``CST``.
+    zone: str = CERTAIN
 
 
 class TimeRange(NamedTuple):
@@ -34,6 +37,10 @@ class TimeRange(NamedTuple):
     since_us: float
     until_us: float
     note: str
+    #: The ends that do not depend on ``--timezone``.
+    fixed_us: tuple[int, ...] = ()
+    #: The ambiguous zones that the ends state.
+    zones: frozenset[str] = frozenset()
 
 
 def instant(text: str) -> str:
@@ -73,7 +80,10 @@ def time_range(since: str | None, until: str | None, zone: tzinfo | None, end_us
     )
     if first and last and first.us > last.us:
         raise CommandError(f"--since {_shown(first.us, zone)} is later than --until {_shown(last.us, zone)}. Swap them")
-    return TimeRange(first.us if first else -math.inf, last.us if last else math.inf, note)
+    ends = [each for each in (first, last) if each]
+    fixed_us = tuple(each.us for each in ends if "zone" not in each.assumed)
+    zones = frozenset(each.zone for each in ends) - {CERTAIN}
+    return TimeRange(first.us if first else -math.inf, last.us if last else math.inf, note, fixed_us, zones)
 
 
 def _read(text: str, zone: tzinfo, near_us: int) -> _Reading:
@@ -100,11 +110,12 @@ def _read(text: str, zone: tzinfo, near_us: int) -> _Reading:
             f"{text!r} is not a valid time. Use a time such as 14:00 or 2026-11-23T03:00:00Z, a time or timestamp from a log, "
             "or an age such as 1h30m or '10 minutes ago'"
         )
+    stated = max(times.spans, default=CERTAIN)
     if "date" in times.assumed and "zone" in times.assumed:
         # The nearest occurrence must be chosen in the zone, which is not known to the parser of times.
         days = [_microseconds(_moment(found[0], zone) + timedelta(days=each)) for each in (-1, 0, 1)]
-        return _Reading(min(days, key=lambda us: abs(us - near_us - 1)), frozenset(times.assumed))
-    return _Reading(found[0], frozenset(times.assumed))
+        return _Reading(min(days, key=lambda us: abs(us - near_us - 1)), frozenset(times.assumed), stated)
+    return _Reading(found[0], frozenset(times.assumed), stated)
 
 
 def _moment(us: int, zone: tzinfo) -> datetime:

@@ -1,0 +1,61 @@
+"""Refuses to merge if the output depends on an ambiguous zone or date."""
+
+from __future__ import annotations
+
+from collections.abc import Sequence
+
+from flocktime._logs.times import HOUR_US
+from flocktime._logs.zones import AMBIGUOUS, ANY_ZONE, CERTAIN, Span
+from flocktime.cli._shared.console import CommandError
+from flocktime.cli._shared.time_range import TimeRange
+from flocktime.cli.merge.log import Log, name_of
+from flocktime.cli.merge.notes import listed
+
+
+def check_dates(logs: Sequence[Log], selection: TimeRange) -> None:
+    """Raise ``CommandError`` if the order of day and month decides which records are selected."""
+    selected = Span(selection.since_us, selection.until_us)
+    for log in logs:
+        times = log.keys.times
+        if "order" in times.assumed and (date := times.order.doubtful_date(selected, log.keys.written_us)):
+            raise CommandError(
+                f"{name_of(log.path)}: dates such as {date} can begin with the day or the month, and --since or --until "
+                "would select different records in each case. Describe the time with --time-format, "
+                "such as 'FILE=%d/%m/%Y %H:%M:%S' or 'FILE=%m/%d/%Y %H:%M:%S'"
+            )
+
+
+def check_zones(logs: Sequence[Log], selection: TimeRange, *, has_default_zone: bool) -> None:
+    """Raise ``CommandError`` if the meaning of a zone such as ``CST`` could change the order or the selection.
+
+    Such times have been read as UTC. All times with the same abbreviation are taken to be in the same zone.
+    """
+    spans = [(log, zone, span) for log in logs for zone, span in log.keys.spans().items()]
+    for zone in sorted(selection.zones):
+        if not has_default_zone and any(other != zone for _, other, _ in spans):
+            raise CommandError(
+                f"the time zone {zone} in --since or --until is ambiguous or unknown. "
+                "Write an offset such as -06:00 instead, or pass --timezone"
+            )
+    selected = Span(selection.since_us, selection.until_us)
+    for zone in sorted({zone for _, zone, _ in spans} - {CERTAIN}):
+        others = [_possible(other, span) for _, other, span in spans if other != zone]
+        ends = [Span(us, us) for us in selection.fixed_us]
+        affected = []
+        for log, span in ((log, span) for log, stated, span in spans if stated == zone):
+            overlaps = _possible(zone, span).overlaps
+            if any(map(overlaps, ends)) or (selected.overlaps(span) and any(map(overlaps, others))):
+                affected.append(name_of(log.path))
+        if affected:
+            raise CommandError(
+                f"{listed(affected)}: the time zone {zone} is ambiguous or unknown, and its meaning could change the output. "
+                "State the zone with --timezone FILE=ZONE, such as America/Chicago, Europe/London or UTC+05:30"
+            )
+
+
+def _possible(zone: str, span: Span) -> Span:
+    """Widen a span that was read as UTC, so that it also covers every meaning of its zone."""
+    if zone == CERTAIN:
+        return span
+    least, greatest = AMBIGUOUS.get(zone, ANY_ZONE)
+    return Span(span.first_us - max(0, greatest) * HOUR_US, span.last_us - min(0, least) * HOUR_US)
