@@ -4,6 +4,7 @@ from __future__ import annotations
 
 import errno
 import os
+import shlex
 from pathlib import Path
 from unittest.mock import Mock, patch
 
@@ -131,3 +132,13 @@ def test_a_failed_read_is_repeated(tmp_path: Path) -> None:
     for _ in range(3):
         node._update("keys", file, rotations.append)
     assert rotations == [(TWO, ONE)]
+
+
+def test_the_suggested_chmod_can_be_pasted(tmp_path):
+    """The path can contain a space."""
+    path = tmp_path / "my key"
+    path.touch()
+    path.chmod(0o644)
+    with pytest.raises(CommandError) as error:
+        read_keys(path)
+    assert shlex.split(str(error.value).partition("; run ")[2]) == ["chmod", "600", str(path)]

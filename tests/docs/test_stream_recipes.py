@@ -102,3 +102,10 @@ def test_only_the_recipe_removes_duplicates_after_restarts_and_replays(new_query
     successor = new_query().start(state=run.save())
     assert [pane.value["revenue"] for pane in successor.panes(payments[2:])] == restarted
     assert [pane.value["revenue"] for pane in query.run(payments)] == replayed
+
+
+@pytest.mark.parametrize("amount", ["9.50", "1.250", "1.250,50"])
+def test_the_csv_recipe_rejects_an_amount_with_a_dot(amount):
+    """A dot can be a decimal point or a thousands separator."""
+    with pytest.raises(ValueError, match="contains a dot"):
+        recipe(PAGE, "csv.DictReader", (";9,5", f";{amount}"))
