@@ -13,6 +13,7 @@ from flocktime.integrations.replication.django import ReplicatedModel
 
 class Clocked(ReplicatedModel):
     sync_clock = Clock()
+    sync_hide_deleted = False
 
     class Meta:
         abstract = True
@@ -55,6 +56,15 @@ class Sample(Clocked):
 
     class Meta:
         db_table = "samples"
+
+
+class Reading(Clocked):
+    depth = models.FloatField(primary_key=True)
+    level = models.FloatField(null=True)
+    taken = models.DateTimeField(null=True)
+
+    class Meta:
+        db_table = "readings"
 
 
 class Team(Clocked):

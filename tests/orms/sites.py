@@ -115,8 +115,8 @@ class SqlAlchemySite(Site):
         with self.transaction():
             self.session.execute(sa.update(self.model("Note")).filter_by(id=key).values(deleted=True))
 
-    def changes(self, since=0, model="Note"):
-        return with_sqlalchemy.changes(self.session, self.model(model), since)
+    def changes(self, since=0, model="Note", **options):
+        return with_sqlalchemy.changes(self.session, self.model(model), since, **options)
 
     def cursor(self, source, model="Note"):
         with self.transaction():
@@ -165,8 +165,8 @@ class DjangoSite(Site):
     def delete(self, key):
         self.model("Note").objects.using(self.alias).filter(id=key).delete()
 
-    def changes(self, since=0, model="Note"):
-        return with_django.changes(self.model(model), since, using=self.alias)
+    def changes(self, since=0, model="Note", **options):
+        return with_django.changes(self.model(model), since, using=self.alias, **options)
 
     def cursor(self, source, model="Note"):
         return with_django.cursor(self.model(model), source, using=self.alias)

@@ -73,6 +73,14 @@ class Sample(Clocked, Base):
     double: Mapped[float | None] = mapped_column(sa.Double, sa.Computed("money * 2", persisted=True))
 
 
+class Reading(Clocked, OnDemand):
+    __tablename__ = "readings"
+
+    depth: Mapped[float] = mapped_column(sa.Double, primary_key=True)
+    level: Mapped[float | None] = mapped_column(sa.Double)
+    taken: Mapped[datetime | None]
+
+
 class Team(Clocked, OnDemand):
     __tablename__ = "teams"
     sync_disjoint_keys = True
