@@ -4,12 +4,14 @@ from __future__ import annotations
 
 import re
 from collections import defaultdict
-from collections.abc import Mapping
+from collections.abc import Mapping, Sequence
 from typing import Final
 
 from flocktime._logs.zones import Span, Spans
 
+_MINUTE_US: Final = 60_000_000
 _DAY_US: Final = 86_400_000_000
+_DIGITS: Final = re.compile(r"\d\d?")
 _SWAPPED: Final = {"day first": "month first", "month first": "day first"}
 
 
@@ -23,8 +25,9 @@ class DateOrder:
         #: Maps each spelling and candidate date order to the dates collected so far. Each date is stored as days since 1970.
         self._days = defaultdict[str, dict[str, set[int]]](dict)
         self._decided: dict[str, str] = {}
-        #: For each spelling and each date, the span of the date's times in each possible order.
-        self._spans = defaultdict[str, dict[str, Spans]](dict)
+        #: For each written hour, the arguments of its first ``note``, and the span of its minutes in their first order.
+        self._readings: dict[str, tuple[Sequence[tuple[str, int]], int]] = {}
+        self._hours = Spans()
 
     def read(self, written: str, readings: Mapping[str, int], previous_us: int) -> int:
         """Choose the value of an ambiguous time. ``readings`` maps each possible date order to the time in microseconds.
@@ -38,12 +41,22 @@ class DateOrder:
             self._days[spelling].setdefault(order, set()).add(us // _DAY_US)
         return min(readings.values(), key=lambda us: abs(us - previous_us))
 
-    def note(self, written: str, readings: Mapping[str, Span]) -> None:
-        """Remember the span in UTC that a written minute has in each possible order."""
-        date = "/".join(re.findall(r"\d+", written)[:3])
-        spans = self._spans[_spelling(written)].setdefault(date, Spans())
-        for order, span in readings.items():
-            spans.add(order, span)
+    def note(self, written: str, readings: Sequence[tuple[str, int]], to_utc_us: int) -> None:
+        """Remember a written minute with its value in each possible order. Adding ``to_utc_us`` converts a value to UTC."""
+        hour = written[: -len("00:")]
+        self._readings.setdefault(hour, (readings, to_utc_us))
+        us = readings[0][1]
+        self._hours.add(hour, us, us + _MINUTE_US - 1)
+
+    def _spans(self) -> dict[str, dict[str, Spans]]:
+        """For each spelling and each written hour, return the span of its times in each possible order."""
+        found = defaultdict[str, dict[str, Spans]](dict)
+        for hour, (readings, to_utc_us) in self._readings.items():
+            spans = found[_spelling(f"{hour}00:")][hour] = Spans()
+            for order, us in readings:
+                shift_us = us - readings[0][1] + to_utc_us
+                spans.add(order, self._hours[hour].first_us + shift_us, self._hours[hour].last_us + shift_us)
+        return found
 
     def doubtful_date(self, selected: Span, written_us: int) -> str:
         """Return a date whose records may be selected differently if day and month are swapped, or ``""`` if there is none.
@@ -51,18 +64,19 @@ class DateOrder:
         The swapped order is ruled out if it makes a date invalid. It is also ruled out if only that order puts a date more
         than a day after ``written_us``, the file's modification time.
         """
-        for spelling, dates in self._spans.items():
+        for spelling, hours in self._spans().items():
             chosen = self._decided.get(spelling, "")
-            valid = {date: spans for date, spans in dates.items() if chosen in spans}
+            valid = {hour: spans for hour, spans in hours.items() if chosen in spans}
             if chosen not in _SWAPPED or any(_SWAPPED[chosen] not in spans for spans in valid.values()):
                 continue
-            pairs = {date: (spans[chosen], spans[_SWAPPED[chosen]]) for date, spans in valid.items()}
+            pairs = {hour: (spans[chosen], spans[_SWAPPED[chosen]]) for hour, spans in valid.items()}
             if any(read.last_us <= written_us + _DAY_US < swapped.last_us for read, swapped in pairs.values()):
                 continue
-            for date, (read, swapped) in pairs.items():
+            for hour, (read, swapped) in pairs.items():
                 are_both_kept = selected.contains(read) and selected.contains(swapped)
-                if read != swapped and not are_both_kept and (selected.overlaps(read) or selected.overlaps(swapped)):
-                    return date
+                is_either_kept = selected.overlaps(read) or selected.overlaps(swapped)
+                if is_either_kept and not are_both_kept and read.first_us != swapped.first_us:
+                    return "/".join(re.findall(r"\d+", hour)[:3])
         return ""
 
     def decide(self, end_us: int) -> None:
@@ -84,4 +98,4 @@ class DateOrder:
 
 
 def _spelling(written: str) -> str:
-    return re.sub(r"\d\d?", "1", written)
+    return _DIGITS.sub("1", written)

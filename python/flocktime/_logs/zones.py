@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from datetime import tzinfo
 from functools import lru_cache
-from typing import Final, NamedTuple
+from typing import Final
 
 #: Matches the name of a zone in the IANA database, such as ``Europe/Berlin``.
 ZONE_NAME: Final = (
@@ -19,11 +19,11 @@ ANY_ZONE: Final = (-12, 14)
 CERTAIN: Final = ""
 
 
-class Span(NamedTuple):
+class Span:
     """The times from ``first_us`` to ``last_us``, both inclusive."""
 
-    first_us: float
-    last_us: float
+    def __init__(self, first_us: float, last_us: float) -> None:
+        self.first_us, self.last_us = first_us, last_us
 
     def overlaps(self, other: Span) -> bool:
         return self.first_us <= other.last_us and other.first_us <= self.last_us
@@ -35,13 +35,19 @@ class Span(NamedTuple):
 class Spans(dict[str, Span]):
     """Maps a name, such as that of an ambiguous zone, to the span of all its times."""
 
-    def add(self, name: str, span: Span) -> None:
-        known = self.get(name, span)
-        self[name] = Span(min(known.first_us, span.first_us), max(known.last_us, span.last_us))
+    def add(self, name: str, first_us: float, last_us: float) -> None:
+        span = self.get(name)
+        if span is None:
+            self[name] = Span(first_us, last_us)
+            return
+        if first_us < span.first_us:  # noqa: PLR1730  # min and max are slower, and this runs for each minute of a log
+            span.first_us = first_us
+        if last_us > span.last_us:  # noqa: PLR1730
+            span.last_us = last_us
 
     def add_all(self, other: Spans) -> None:
         for name, span in other.items():
-            self.add(name, span)
+            self.add(name, span.first_us, span.last_us)
 
 
 @lru_cache(maxsize=256)
