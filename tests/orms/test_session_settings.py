@@ -128,6 +128,19 @@ def test_time_zones_on_mysql(readings, engine_name):
     assert converted.sql("SELECT unix_timestamp(taken) FROM readings") == [(NOON.timestamp(),)]
 
 
+@pytest.mark.parametrize("orm", ["django"])
+def test_server_side_binding(readings):
+    """With this option of Django, a parameter has the type of its field, and a position needs 64 bits."""
+    eu, us = readings("postgresql"), readings("postgresql")
+    for site in (eu, us):
+        connections[site.alias].close()
+        connections[site.alias].settings_dict["OPTIONS"]["server_side_binding"] = True
+    for level in (0.1, 0.2):
+        eu.save("Reading", depth=1, level=level, taken=NOON)
+        us.pull_tables(["Reading"], eu.fetch, "eu")
+    assert us.sql("SELECT level, extract(epoch FROM taken) FROM readings") == [(0.2, NOON.timestamp())]
+
+
 @pytest.fixture
 def secured(open_site, orm):
     """A site with two notes and row-level security, whose session has an ordinary role."""
