@@ -80,6 +80,11 @@ def test_leading_zeros_are_no_wide_encoding(zeros):
     assert encoding_of(bytes(zeros) + LOG.encode()) == "utf-8"
 
 
+def test_zeros_after_a_newline_are_no_wide_encoding():
+    """They remain after ``echo > FILE``, if the writer has the file open."""
+    assert encoding_of(b"\n" + bytes(100) + LOG.encode()) == "utf-8"
+
+
 @every_library
 def test_progress_counts_compressed_bytes(library):
     """The pieces have the requested size, however well the file is compressed."""

@@ -27,8 +27,8 @@ _COMPRESSED: Final = {
 }
 _MAGIC_BYTES: Final = 10
 #: Zero bytes that are no part of a UTF-16 or UTF-32 character. A file begins with such a hole if it was truncated while its
-#: writer had it open.
-_HOLE: Final = re.compile(rb"\0{4}|\0+[^\0\xfe][^\0]")
+#: writer had it open. ``echo > FILE`` leaves a newline before the hole.
+_HOLE: Final = re.compile(rb"\0{4}|\n\0{7}|\0+[^\0\xfe][^\0]")
 
 
 class CannotDecompress(Exception):
