@@ -16,7 +16,9 @@ WRAPPERS = {
     "docker": lambda time, text: f"2026-07-13T{time}000Z {text}",
     "containerd": lambda time, text: f"2026-07-13T{time}000Z stdout F {text}",
     "journal": lambda time, text: f"2026-07-13T{time}+00:00 host worker[7]: {text}",
-    "docker file": lambda time, text: f'{{"log":"{text}\\n","stream":"stdout","time":"2026-07-13T{time}000Z"}}',
+    "docker file": lambda time, text: json.dumps(
+        {"log": f"{text}\n", "stream": "stdout", "time": f"2026-07-13T{time}000Z"}, separators=(",", ":")
+    ),
     "journal as JSON": lambda time, text: json.dumps(
         {
             "__REALTIME_TIMESTAMP": f"{datetime.fromisoformat(f'2026-07-13T{time}Z').timestamp() * 1e6:.0f}",
@@ -57,6 +59,29 @@ def test_a_line_with_a_zone_can_be_buffered_for_any_time(merge):
     texts = ["2026-07-13T08:07:00Z INFO #1 done", "2026-07-13T10:00:00Z INFO #3 done"]
     lines = [WRAPPERS["compose"]("10:30:00.000000", text) for text in texts]
     assert order(merge(worker=lines, proxy=proxy("08:08:00", "10:01:00"))) == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize("wrapper", WRAPPERS)
+@pytest.mark.parametrize(
+    "text",
+    [
+        "INFO #{0} done, last backup was at 2026-07-13T09:55:0{0}Z",
+        "INFO #{0} done, token issued 2026-07-13 09:55:0{0}",
+        "2025-01-01T00:07:0{0}Z,42, #{0} done",
+        '{{"timestamp": "2025-01-01T00:07:0{0}Z", "order": " #{0} done"}}',
+    ],
+)
+def test_a_time_in_a_message_or_in_data_is_no_sign_of_buffering(merge, wrapper, text):
+    """The wrapper's time applies, so that --since still finds the line."""
+    lines = [WRAPPERS[wrapper](f"10:00:0{n}.000000", text.format(n)) for n in (1, 3)]
+    assert order(merge(worker=lines, proxy=proxy("10:00:02", "10:00:04"))) == [1, 2, 3, 4]
+
+
+def test_a_long_flush_without_levels_keeps_its_order(merge):
+    """Its oldest lines may be data, and the recent lines must not overtake them."""
+    texts = [f"2026-07-13T10:{minute:02}:00Z #{minute} done" for minute in range(40)]
+    lines = [WRAPPERS["compose"]("10:40:20.000000", text) for text in texts]
+    assert order(merge(worker=lines)) == list(range(40))
 
 
 def test_a_long_flush_without_zones_keeps_its_order(merge):

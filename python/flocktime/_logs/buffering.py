@@ -23,7 +23,7 @@ class Buffering:
     def __init__(self) -> None:
         #: The wrapper's time for the latest buffered line that stated its zone.
         self._flush_us = 0
-        #: The time of the latest buffered line without a zone. Later lines of that kind must not precede it.
+        #: The time of the latest buffered line whose own time was doubtful. Later lines of that kind must not precede it.
         self._floor_us = 0
 
     def written_us(self, text: str, own: Time, outer_us: int, times: Times) -> int | None:
@@ -36,11 +36,13 @@ class Buffering:
         if is_prompt and outer_us - self._flush_us > PROMPT_US:
             return None  # This also covers a logger that writes a false "Z" after its local time.
         trial = times.aside(outer_us)
-        if first_time(text, trial) == own and "zone" not in trial.assumed:
+        first = first_time(text, trial)
+        if first is None:
+            return None  # A time after other words may only be mentioned, as in "last backup at 09:55:00".
+        if first == own and "zone" not in trial.assumed:
             if age_us <= unit_us + PROMPT_US:
                 return None
-            self._flush_us = outer_us
-            return us
+            return self._of_zoned(text, us, outer_us)
         may_be_duration = "date" in trial.assumed and delay_us != age_us and not looks_logged(text)
         if is_prompt or may_be_duration:
             return None
@@ -48,3 +50,12 @@ class Buffering:
             delay_us = 0
         self._floor_us = min(outer_us, max(self._floor_us, outer_us - delay_us))
         return self._floor_us if self._floor_us < outer_us else None
+
+    def _of_zoned(self, text: str, us: int, outer_us: int) -> int | None:
+        """Like ``written_us``, for a delayed line that states its zone."""
+        self._flush_us = outer_us
+        if looks_logged(text):
+            return us
+        if outer_us - us > _MAX_DELAY_US:  # The line may be old data, such as a row that a consumer prints.
+            self._floor_us = outer_us
+        return max(us, self._floor_us) if self._floor_us < outer_us else None
