@@ -1,5 +1,6 @@
 """Print the newest CPython on this machine that flocktime supports, and below it the newest free-threaded one, if there is one.
 
+With an argument such as ``3.15t``, print that interpreter instead, or exit with 1.
 ``find`` returns one interpreter of each version.
 """
 
@@ -39,4 +40,9 @@ def _find(version: str, kind: str) -> Path | None:
 
 
 if __name__ == "__main__":
-    print(*find()[-1:], *find("t")[-1:], sep="\n")
+    if len(sys.argv) == 1:
+        print(*find()[-1:], *find("t")[-1:], sep="\n")
+    elif interpreter := _find(sys.argv[1].removesuffix("t"), "t" if sys.argv[1].endswith("t") else ""):
+        print(interpreter)
+    else:
+        sys.exit(1)

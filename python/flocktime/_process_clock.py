@@ -9,12 +9,10 @@ import gc
 import weakref
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple, TypeVar
+from typing import Any, NamedTuple
 
 from flocktime._backend import Clock
 from flocktime._common.fork_lock import fork_safe_lock
-
-T = TypeVar("T")
 
 
 class _Holder(NamedTuple):
@@ -80,7 +78,7 @@ def check_replaceable(*, by_os_clock: bool) -> None:
         )
 
 
-def register_holder(
+def register_holder[T](
     holder: T, description: str, uses: Callable[[T, Clock], bool], *, needs_only_source: bool = False
 ) -> None:
     """Record an object that may depend on the process clock, without keeping the object alive.
@@ -94,7 +92,7 @@ def register_holder(
     _holders[key] = _Holder(weakref.ref(holder, partial(_holders.pop, key)), description, uses, needs_only_source)
 
 
-def holders_of_type(kind: type[T]) -> list[T]:
+def holders_of_type[T](kind: type[T]) -> list[T]:
     """Return the registered objects of this class."""
     holders = [each.reference() for each in _holders.copy().values()]
     return [each for each in holders if isinstance(each, kind)]

@@ -9,7 +9,7 @@ from contextlib import closing, suppress
 from dataclasses import dataclass
 from functools import partial
 from http.client import HTTPConnection, HTTPException
-from typing import Any, TypeVar
+from typing import Any
 
 import flocktime
 from flocktime import Clock, Flock
@@ -18,8 +18,6 @@ from flocktime.flock import new_key
 from flocktime.testing import SkewedSource
 from tests.system_calls.journal import Journal
 from tests.system_calls.machine import HOME, PAGE, Program
-
-T = TypeVar("T")
 
 LEASE_S = 0.3
 ROUND_S = 0.1
@@ -34,7 +32,7 @@ PEERS = ["127.0.0.1:7701", "localhost:7702"]
 STATUS_PORT = 7780
 
 
-def _retried(journal: Journal, start: Callable[[], T]) -> T:
+def _retried[T](journal: Journal, start: Callable[[], T]) -> T:
     """Try again after an error, as a supervisor would."""
     while True:
         try:

@@ -5,11 +5,8 @@ from __future__ import annotations
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from collections.abc import Callable
-    from typing import TypeVar
 
     from flocktime._pure.timestamp import Timestamp
-
-    T = TypeVar("T")
 
 
 def read_ordinary(_headers: object, /) -> tuple[Timestamp | None, str | None] | None:
@@ -22,7 +19,7 @@ def remove_ordinary(_headers: object, /) -> tuple[bool, bool, bool] | None:
     return None
 
 
-def new_frozen(kind: Callable[..., T], values: tuple[object, ...], /) -> T:
+def new_frozen[T](kind: Callable[..., T], values: tuple[object, ...], /) -> T:
     """Return ``kind(*values)``, where ``kind`` is a frozen dataclass and ``values`` has a value for each field.
 
     The class must not define ``__post_init__``, because the compiled backend does not call that method.

@@ -10,14 +10,12 @@ import os
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from pathlib import Path
-from typing import Final, TypeVar
+from typing import Final
 
 from flocktime._backend import BACKEND
 from flocktime.replay.formats._otlp_lines import Unsuited, is_small
 from flocktime.replay.formats.text import FilePath, files_of
 from flocktime.replay.recording import Limits
-
-T = TypeVar("T")
 
 #: The fast path is worthwhile if the files total at least this many bytes on disk, or are large after decompression (see
 #: ``is_long``). For other inputs, either reader is fast enough.
@@ -31,7 +29,7 @@ def is_long(files: Sequence[FilePath]) -> bool:
     return sum(Path(file).stat().st_size for file in files) >= LONG or not is_small(files)
 
 
-def read_traces(
+def read_traces[T](
     paths: Sequence[FilePath],
     limits: Limits | None,
     fast_path: Callable[[], T],

@@ -38,7 +38,7 @@ from bisect import bisect
 from collections.abc import Callable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, field
-from typing import Any, Final, TypeAlias
+from typing import Any, Final
 
 from flocktime._backend import write_moved
 from flocktime._text.quoting import printable
@@ -65,7 +65,7 @@ from flocktime.replay.spans import Span, _named_processes, record
 __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
 
 #: A function that receives a corrected file in chunks of bytes.
-Output: TypeAlias = Callable[[bytes], object]
+type Output = Callable[[bytes], object]
 
 _INDENTED: Final = re.compile(r"[\[{](\r?\n)([ \t]+)")
 _SURROGATE: Final = re.compile(r"[\ud800-\udfff]")

@@ -21,7 +21,7 @@ from collections.abc import Callable, Sequence
 from dataclasses import dataclass, field
 from enum import StrEnum
 from itertools import chain
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 from flocktime.replay._origins import Origin, assign_clocks, clock_at, process_names
 from flocktime.replay._sessions import Sessions, origin_among
@@ -45,7 +45,7 @@ _CALLS: Final[dict[tuple[str | None, str | None], EdgeKind]] = {
 KINDS: Final = ("CLIENT", "CONSUMER", "PRODUCER", "SERVER")
 
 SpanKey = tuple[str, str]  # trace id, span id
-OnCall: TypeAlias = Callable[[str, str, str, Sampled], object]
+type OnCall = Callable[[str, str, str, Sampled], object]
 
 
 class Note(StrEnum):

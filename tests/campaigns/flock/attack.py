@@ -6,7 +6,7 @@ import json
 from collections import Counter
 from dataclasses import dataclass
 from statistics import median
-from typing import TYPE_CHECKING, TypeVar
+from typing import TYPE_CHECKING
 
 from tests.campaigns.common.processes import THREAD, ChildProcess, HarnessError, cpu_ns, on_one_processor
 from tests.campaigns.flock.capture import PacketCapture, dropped
@@ -18,7 +18,6 @@ if TYPE_CHECKING:
 
 __all__ = ["REFUSALS", "Attack", "Counts", "Ratio", "Sent"]
 
-_T = TypeVar("_T")
 
 REFUSALS = ("malformed", "version", "unauthenticated", "unknown_key", "forged")
 #: The name of the receive loop's thread, set in ``bare.c``.
@@ -188,7 +187,7 @@ class Attack:
         return Block(count, cpu_ns(self._bare.pid, BARE_THREAD) or 0)
 
 
-def _poll(read: Callable[[], _T], complete: Callable[[_T], bool]) -> _T:
+def _poll[T](read: Callable[[], T], complete: Callable[[T], bool]) -> T:
     """Read a value until it is complete or the time is over. The caller compares it with what was sent."""
     for _ in range(CHECKS):
         value = read()

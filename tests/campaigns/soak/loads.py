@@ -12,7 +12,7 @@ from contextlib import suppress
 from dataclasses import dataclass, field
 from datetime import timedelta
 from itertools import count
-from typing import TYPE_CHECKING, Any, TypeAlias
+from typing import TYPE_CHECKING, Any
 
 from flocktime import Clock
 from flocktime.events import BufferClosed, BufferEmpty, BufferFull, EventBuffer, LateEvent
@@ -46,7 +46,7 @@ class Tally:
             self._last = stamp
 
 
-Worker: TypeAlias = Callable[[EventBuffer, Tally], None]
+type Worker = Callable[[EventBuffer, Tally], None]
 
 
 @dataclass

@@ -8,12 +8,9 @@ from collections.abc import Sequence
 from contextlib import suppress
 from datetime import UTC, datetime, tzinfo
 from pathlib import PurePath
-from typing import TypeVar
 
 from flocktime._logs.time_formats import TimeFormat
 from flocktime.cli._shared.console import CommandError
-
-_T = TypeVar("_T")
 
 
 def zone_rule(text: str) -> tuple[str, tzinfo]:
@@ -52,7 +49,7 @@ def _matches(path: str, files: str) -> bool:
     return bool(path and PurePath(files).parts) and PurePath(path).match(files)
 
 
-def value_for(rules: Sequence[tuple[str, _T]], path: str = "") -> _T | None:
+def value_for[T](rules: Sequence[tuple[str, T]], path: str = "") -> T | None:
     """The zone or format that the user has given for a file, or else for all files."""
     own = [value for files, value in rules if _matches(path, files)]
     return own[-1] if own else dict(rules).get("")

@@ -370,7 +370,7 @@ class EventBufferHandler(_Handler):
         passed = self.filter(record)
         if passed:
             self.emit(passed if isinstance(passed, logging.LogRecord) else record)  # a record since Python 3.12
-        return passed
+        return bool(passed)
 
     def emit(self, record: logging.LogRecord) -> None:
         """Push a record into the buffer, and set ``record.flocktime`` for any handlers that run after this handler."""

@@ -17,7 +17,7 @@ from heapq import heappop, heappush
 from itertools import groupby
 from math import inf
 from operator import itemgetter
-from typing import Final, TypeAlias
+from typing import Final
 
 from flocktime.replay._skew import fits
 from flocktime.replay._skew.evidence import Evidence, Sampled, sampled
@@ -40,7 +40,7 @@ MESSAGE_RATIO: Final = 10
 ASSUMPTION: Final = "this assumes that"
 
 #: A placement: the correction of each clock, by name. The list is empty for a clock that is not corrected.
-Placed: TypeAlias = dict[str, list[Segment]]
+type Placed = dict[str, list[Segment]]
 
 
 def corrected(placed: Placed) -> Placed:

@@ -15,7 +15,7 @@ from collections.abc import Iterable, Sequence
 from itertools import accumulate
 from math import inf
 from statistics import median_low
-from typing import Final, NamedTuple, TypeAlias
+from typing import Final, NamedTuple
 
 #: The tolerance of an offset bound that is derived from a request, in nanoseconds.
 REQUEST_TOLERANCE_NS: Final = 500_000
@@ -52,7 +52,7 @@ MAX_CONTRADICTING_SHARE: Final = 0.05
 FOREVER: Final = 1 << 62
 
 #: The true time of a call, and the apparent latencies of its request and its response. A message has no response.
-Call: TypeAlias = tuple[float, float, float | None]
+type Call = tuple[float, float, float | None]
 
 
 class Segment(NamedTuple):

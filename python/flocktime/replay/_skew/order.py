@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from collections.abc import Iterator
 from statistics import median
-from typing import Final, TypeAlias
+from typing import Final
 
 from flocktime.replay._skew.evidence import Evidence
 from flocktime.replay._skew.fits import RESPONSE_TOLERANCE_NS, Segment
@@ -25,8 +25,8 @@ ROUNDING_NS: Final = 1000
 #: The maximum number of calls sampled to test whether two corrections are nearly equal.
 COMPARED_CALLS: Final = 100
 
-Pair: TypeAlias = tuple[str, str]
-Moves: TypeAlias = dict[str, list[Segment]]
+type Pair = tuple[str, str]
+type Moves = dict[str, list[Segment]]
 
 
 def settled(moves: Moves, messages: Messages) -> Offsets:

@@ -9,7 +9,7 @@ from __future__ import annotations
 import re
 from collections.abc import Callable, Iterator
 from math import inf
-from typing import Any, Final, NamedTuple, TypeAlias
+from typing import Any, Final, NamedTuple
 
 from flocktime.replay.formats.json_documents import LINE, InvalidJson, described, documents
 from flocktime.replay.formats.span_fields import Fields, SpanReader, has_start, restore_ends, without_unused_tags
@@ -45,7 +45,7 @@ _MAX_IGNORED: Final = 100_000
 
 
 #: A function that creates a span from its JSON object, its line number, and the object that describes its process.
-Convert: TypeAlias = Callable[[Fields, int, Fields], Span]
+type Convert = Callable[[Fields, int, Fields], Span]
 
 
 class Place(NamedTuple):

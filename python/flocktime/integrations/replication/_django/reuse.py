@@ -11,7 +11,7 @@ from __future__ import annotations
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import nullcontext, suppress
 from functools import cache, partial
-from typing import Any, Final, TypeVar
+from typing import Any, Final
 
 from django.db import DataError, IntegrityError, connections, models, transaction
 from django.db.models import Q
@@ -22,8 +22,6 @@ from flocktime.integrations.replication._django.table import ModelTable, takes_s
 from flocktime.integrations.replication._django.unique import Unique, Values, is_expression, uniques_of
 from flocktime.integrations.replication._django.versions import outdate_versions, raised_versions, version_names
 from flocktime.integrations.replication._spares import spare_cells
-
-T = TypeVar("T")
 
 #: One query tells whether a tombstone is in the way of so many rows.
 _CHECKED_ROWS: Final = 50
@@ -55,7 +53,7 @@ class ReusingQuerySet(models.QuerySet):
         return _write(tombstones.table, uniques, plainly, carefully, fails_at_once=options.get("on_conflict") is None)
 
 
-def _write(
+def _write[T](
     rows: Any, uniques: Sequence[Unique], plainly: Callable[[], T], carefully: Callable[[], T], *, fails_at_once: bool
 ) -> T:
     if not uniques:
@@ -82,7 +80,7 @@ def _locking_at_first_query(model: Any, alias: str) -> Any:
     return connections[alias].execute_wrapper(lock_and_execute)
 
 
-def _update(rows: Any, assigned: Values, write: Callable[[], T]) -> T:
+def _update[T](rows: Any, assigned: Values, write: Callable[[], T]) -> T:
     rows._for_write = True
     uniques = [each for each in uniques_of(rows.model) if any(field in assigned for field in each.inputs)]
 
