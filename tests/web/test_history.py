@@ -8,6 +8,7 @@ from typing import Any, cast
 
 import pytest
 
+from flocktime import Clock
 from flocktime.flock import Flock, FlockStatus, ReferenceStatus
 from flocktime.web import history as module
 from flocktime.web.history import History
@@ -23,6 +24,7 @@ class Watched:
 
     def __init__(self, status: FlockStatus) -> None:
         self.now = status
+        self.clock = Clock()
 
     def status(self) -> FlockStatus:
         return self.now

@@ -7,28 +7,19 @@ from typing import Any
 
 import pytest
 
-from flocktime.flock import FlockStatus, PeerStatus, ReferenceStatus
+from flocktime.flock import ReferenceStatus
 from flocktime.web.clocks import clock_rows, duration
-from flocktime.web.verdict import Verdict, judge
-from tests.cli.statuses import ALONE, PEER
+from flocktime.web.verdict import Verdict
+from tests.cli.statuses import ALONE
+from tests.web.verdicts import GOOD, RUNBOOK, TOGETHER, verdict
 
 HOUR_US = 3.6e9
-GOOD = replace(PEER, name="mail:1", offset_us=2.0, error_us=5.0, verdict="good")
 AHEAD = replace(GOOD, name="payments:1", offset_us=HOUR_US)
 WRONG_OS = replace(GOOD, name="payments:1", verdict="wrong", os_offset_us=-HOUR_US)
 SILENT = replace(GOOD, name="stock:1", verdict="silent", offset_us=None)
 NEW = replace(GOOD, verdict="listening")
 
-TOGETHER = replace(ALONE, name="gateway", state="synchronised", steering=True, offset_us=0.0, error_us=7.0, voters=3)
 IN_QUORUM = "They are within 2 µs of each other, measured to ±7 µs."
-
-
-def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
-    """The judgement of a member with these peers, with ordinary spaces."""
-    status = replace(status, peers=peers, **changes)
-    found = judge(status, clock_rows(status))
-    texts = {name: getattr(found, name).replace("\xa0", " ") for name in ("reason", "remedy")}
-    return replace(found, title=tuple(part.replace("\xa0", " ") for part in found.title), **texts)  # type: ignore[arg-type]
 
 
 @pytest.mark.parametrize(
@@ -51,19 +42,19 @@ def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
         (
             verdict(TOGETHER, GOOD, AHEAD, GOOD),
             *("wrong", "*payments:1* is 1 h ahead. The other 3 agree.", f"{IN_QUORUM} They outvote payments:1."),
-            "Correct the clock of its host, then restart its services.",
+            f"Correct the clock of its host, then restart its services. {RUNBOOK}",
         ),
         (
             verdict(TOGETHER, GOOD, WRONG_OS, GOOD),
             *("wrong", "The OS clock of *payments:1* is 1 h behind. The other 3 agree."),
-            "Its timestamps follow the flock, but other programs on that host use the wrong time.",
-            "Correct the clock of its host.",
+            "The member's own clock follows the flock, but other programs on that host use the wrong time.",
+            f"Correct the clock of its host. {RUNBOOK}",
         ),
         (
             verdict(TOGETHER, *[AHEAD] * 4, *[GOOD] * 5),
             *("wrong", "4 clocks are wrong: *payments:1, payments:1, payments:1 and 1 more*. The other 6 agree."),
             f"{IN_QUORUM} They outvote the wrong ones.",
-            "Correct the clocks of their hosts, then restart their services.",
+            f"Correct the clocks of their hosts, then restart their services. {RUNBOOK}",
         ),
         (
             verdict(
@@ -71,13 +62,13 @@ def verdict(status: FlockStatus, *peers: PeerStatus, **changes: Any) -> Verdict:
             ),
             *("wrong", "This clock, *gateway*, is 1 h ahead. The other 3 agree."),
             "They are within 1 µs of each other, measured to ±5 µs. They outvote this clock.",
-            "Correct the clock of this host, then restart its services.",
+            f"Correct the clock of this host, then restart its services. {RUNBOOK}",
         ),
         (
             verdict(TOGETHER, GOOD, GOOD, GOOD, suspects_itself=True, os_offset_us=HOUR_US),
             *("wrong", "The OS clock of *gateway* is 1 h ahead. The other 3 agree."),
-            "Its timestamps follow the flock, but other programs on that host use the wrong time.",
-            "Correct the clock of this host.",
+            "The member's own clock follows the flock, but other programs on that host use the wrong time.",
+            f"Correct the clock of this host. {RUNBOOK}",
         ),
         (
             verdict(replace(ALONE, name="gateway"), SILENT),

@@ -54,7 +54,7 @@ def find_split(status: FlockStatus) -> Split | None:
     else:
         centre = _Member("this member", status.node, 0.0, 0.0, status.os_offset_us)
         members.insert(0, centre)
-    limit_us = _limit_us(status)
+    limit_us = far_limit_us(status)
     distant = _far_from(centre.offset_us, members, limit_us + centre.error_us)
     if not distant:
         return None
@@ -68,10 +68,11 @@ def find_split(status: FlockStatus) -> Split | None:
 
 
 def has_left_os_clock(status: FlockStatus, offset_us: float, os_clock_us: float | None) -> bool:
-    """Whether a member is far from the flock although its OS clock is close. Offsets are relative to this member's clock."""
+    """Whether a member's OS clock is near the flock, and its own clock is further away. Offsets are relative to this member."""
     if os_clock_us is None or status.offset_us is None:
         return False
-    return abs(os_clock_us - status.offset_us) <= _limit_us(status) < abs(offset_us - status.offset_us)
+    os_distance_us = abs(os_clock_us - status.offset_us)
+    return os_distance_us <= far_limit_us(status) and os_distance_us < abs(offset_us - status.offset_us)
 
 
 def has_common_time(status: FlockStatus) -> bool:
@@ -84,7 +85,8 @@ def has_common_time(status: FlockStatus) -> bool:
     return split is None or not split.is_deep
 
 
-def _limit_us(status: FlockStatus) -> float:
+def far_limit_us(status: FlockStatus) -> float:
+    """The distance in microseconds beyond which two clocks are far apart."""
     return min(status.max_drift_us, _APART_US)
 
 

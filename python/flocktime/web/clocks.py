@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 from collections import Counter
+from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from flocktime._common.errors import clean
+from flocktime.flock._os_clocks import distant_os_clocks
+from flocktime.flock.problems import is_stuck
 from flocktime.flock.status import FlockStatus
 
 ClockState = Literal["wrong", "differs", "agrees", "no vote", "silent"]
@@ -24,7 +27,9 @@ class ClockRow:
         offset_us: its time minus the flock's, microseconds; ``None``: unknown.
         error_us: error bound of the offset; ``None``: unknown.
         state: ``"differs"``: it is far from this member's clock, and it is undecided which of them is right.
-        is_os_clock: the offset is that of its OS clock. Its timestamps follow the flock.
+        is_os_clock: the offset is that of its OS clock. The member's own clock follows the flock.
+        distant_os_us: its OS clock minus the flock's time, if that OS clock is far from the flock.
+        is_in_future: its timestamps are far ahead of the flock, whatever its clock shows now.
     """
 
     key: str
@@ -33,10 +38,12 @@ class ClockRow:
     error_us: float | None
     state: ClockState
     is_os_clock: bool = False
+    distant_os_us: float | None = None
+    is_in_future: bool = False
 
 
-def clock_rows(status: FlockStatus) -> list[ClockRow]:
-    """This member's clock, and then those of its peers."""
+def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> list[ClockRow]:
+    """This member's clock, and then its peers' clocks. This member is rejecting the timestamps of ``rejected_nodes``."""
     own_us = -(status.offset_us or 0.0)
     os_us = None if status.os_offset_us is None else own_us + status.os_offset_us
     # The bound in the status includes the offset itself.
@@ -52,7 +59,21 @@ def clock_rows(status: FlockStatus) -> list[ClockRow]:
         )
         row = ClockRow(peer.name, clean(names.get(peer.name, peer.name)), offset_us, peer.error_us, state)
         rows.append(_judged(status, row, os_us, peer.name in wrong))
-    return rows
+    in_future = {peer.name for peer in status.peers if peer.node in rejected_nodes}
+    if is_stuck(status):
+        in_future.add("")
+    distant = distant_os_clocks(status)
+    return [replace(row, distant_os_us=distant.get(row.key), is_in_future=row.key in in_future) for row in rows]
+
+
+def state_text(row: ClockRow) -> str:
+    """The text in the column "State". It includes the faults that the row's offset does not show."""
+    parts = ["wrong OS clock" if row.is_os_clock else row.state]
+    if row.distant_os_us is not None and row.state != "wrong":
+        parts.append(f"OS clock {duration(row.distant_os_us, sign=True)}")
+    if row.is_in_future:
+        parts.append("timestamps ahead")
+    return ", ".join(parts)
 
 
 def lacks_votes(status: FlockStatus) -> bool:

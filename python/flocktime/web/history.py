@@ -14,7 +14,8 @@ from weakref import ref
 
 from flocktime._common.steady import monotonic
 from flocktime.flock import Flock, FlockStatus
-from flocktime.web.clocks import ClockRow, clock_rows, duration
+from flocktime.web._rejections import Rejections
+from flocktime.web.clocks import ClockRow, clock_rows, duration, state_text
 from flocktime.web.files import Response, refuse
 from flocktime.web.verdict import ENDED, judge
 
@@ -42,6 +43,7 @@ class History:
         self._samples: tuple[_Sample, ...] = ()
         self._far: dict[str, int] = {}  # the latest round in which a clock was far from the flock, by its key
         self._os_far: dict[str, int] = {}  # the round since which an OS clock has been far from the others
+        self._rejections = Rejections()
         threading.Thread(target=_run, args=(ref(self),), name="flocktime-history", daemon=True).start()
 
     def respond(self, query: str = "", **more: object) -> Response:
@@ -63,7 +65,7 @@ class History:
 
     def _page(self, after_ms: int) -> dict[str, Any]:
         status = self._flock.status()
-        rows = clock_rows(status)
+        rows = clock_rows(status, self._rejections.nodes)
         shown = _first(rows)
         samples = [sample for sample in self._samples if sample.at_ms > after_ms]
         return {
@@ -84,7 +86,8 @@ class History:
         status = self._flock.status()
         if status.state in ENDED:
             return False
-        rows = _first(clock_rows(status))
+        self._rejections.update(status, self._flock.clock.stats())
+        rows = _first(clock_rows(status, self._rejections.nodes))
         far = {row.key: status.round for row in rows if row.state in ("wrong", "differs")}
         self._far = {key: at for key, at in (self._far | far).items() if status.round - at < _UNCLEAR_ROUNDS}
         self._os_far = {key: self._os_far.get(key, status.round) for key in _far_os_clocks(status)}
@@ -142,7 +145,13 @@ def _now_ms() -> int:
 
 
 def _first(rows: list[ClockRow]) -> list[ClockRow]:
-    return sorted(rows, key=lambda row: (_ORDER[row.state], row.name))[:_MAX_CLOCKS]
+    return sorted(rows, key=_urgency)[:_MAX_CLOCKS]
+
+
+def _urgency(row: ClockRow) -> tuple[int, str]:
+    if row.state != "wrong" and (row.is_in_future or row.distant_os_us is not None):
+        return _ORDER["differs"], row.name
+    return _ORDER[row.state], row.name
 
 
 def _rounded(us: float | None) -> float | None:
@@ -154,7 +163,7 @@ def _cells(row: ClockRow) -> dict[str, Any]:
         "key": row.key,
         "name": row.name,
         "state": row.state,
-        "is_os_clock": row.is_os_clock,
+        "state_text": state_text(row),
         "offset_us": _rounded(row.offset_us),
         "error_us": _rounded(row.error_us),
         "offset": "" if row.offset_us is None else duration(row.offset_us, sign=True),

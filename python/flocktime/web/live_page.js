@@ -118,7 +118,7 @@ function showTable(clocks) {
     say(offset, clock.offset);
     say(error, clock.error);
     picture.replaceChildren(drawOffset(clock, range));
-    say(state, clock.is_os_clock ? "wrong OS clock" : clock.state);
+    say(state, clock.state_text);
   });
 }
 

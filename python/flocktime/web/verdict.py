@@ -2,11 +2,12 @@
 
 from __future__ import annotations
 
-from collections.abc import Sequence
+from collections.abc import Hashable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
 from flocktime._common.errors import clean
+from flocktime.flock._os_clocks import os_clock_offsets
 from flocktime.flock._split import Split, find_split, has_left_os_clock
 from flocktime.flock.problems import distance_text, is_stuck, problems, split_remedy
 from flocktime.flock.status import FlockStatus
@@ -15,6 +16,7 @@ from flocktime.web.clocks import ClockRow, duration, lacks_votes
 #: The states of a member that will not continue.
 ENDED: Final = ("stopped", "detached", "failed")
 _MAX_NAMES: Final = 3
+_RUNBOOK: Final = "See docs/operations/runbook-wrong-clock.md."
 
 
 @dataclass(frozen=True, slots=True)
@@ -43,6 +45,9 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     found = problems(status)
     silence = found.pop("silence", "Check that other members are running, and check addresses, firewalls and keys")
     wrong = [row for row in rows if row.state == "wrong"]
+    rejected = _rejected_peers(rows)
+    if rejected:
+        found["rejected"] = f"this member rejects the timestamps of {_names(rejected)} as too far ahead. {_RUNBOOK}"
     split = find_split(status) if "split" in found else None
     if status.state in ENDED:
         verdict = _stopped(status)
@@ -50,11 +55,7 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
         verdict = _split(split)
         del found["split"]
     elif wrong:
-        verdict = _several_wrong(wrong, rows) if len(wrong) > 1 and rows[0] not in wrong else _wrong(wrong[0], rows)
-        if {row.key for row in wrong} <= _with_right_os_clocks(status):
-            verdict = replace(
-                verdict, remedy="The OS clock is not the cause. If this lasts, restart the affected member."
-            )
+        verdict = _about_wrong_clocks(status, wrong, rows, found)
     elif status.state in ("alone", "monitoring") and all(row.state == "silent" for row in rows[1:]):
         time = "continues at the last known rate" if status.steering else "follows its OS clock"
         verdict = Verdict("unknown", ("This clock, ", rows[0].name, ", hears no other."), f"It {time}.", f"{silence}.")
@@ -65,16 +66,48 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     elif status.state == "joining" or not status.voters:
         reason = "This takes 3 to 20 seconds after the start of a member."
         verdict = Verdict("unknown", ("The clocks are being compared.", "", ""), reason)
-    elif "reference" in found:
-        verdict = _far_from_reference(status, rows, found.pop("reference"))
-    elif is_stuck(status):
-        verdict = _stuck(status, rows[0], found.pop("stuck"))
     else:
-        verdict = _good(rows)
-    if is_stuck(status):  # An operator has to act, even if the headline is about another problem.
+        verdict = _about_agreeing_clocks(status, rows, found)
+    if is_stuck(status) or rejected:  # An operator has to act, even if the headline is about another problem.
         verdict = replace(verdict, tone="wrong")
     said = ("suspects itself", ("wrong", tuple(suspect.name for suspect in status.wrong))) if wrong else ()
     return replace(verdict, warnings=tuple(text for key, text in found.items() if key not in said))
+
+
+def _about_wrong_clocks(
+    status: FlockStatus, wrong: Sequence[ClockRow], rows: Sequence[ClockRow], found: dict[Hashable, str]
+) -> Verdict:
+    """The verdict if clocks are wrong. A problem that the verdict describes is removed from ``found``."""
+    row = wrong[0]
+    if len(wrong) == 1 and row.is_os_clock and row.is_in_future:
+        if not row.key:
+            return _with_wrong_os_clock(_stuck(status, row, found.pop("stuck")), row)
+        if _rejected_peers(rows) == [row]:
+            del found["rejected"]
+        return _with_wrong_os_clock(_rejected([row]), row)
+    verdict = _several_wrong(wrong, rows) if len(wrong) > 1 else _wrong(row, rows)
+    if {each.key for each in wrong} <= _with_right_os_clocks(status):
+        remedy = "The OS clock is not the cause. A member normally recovers by itself. If this lasts, restart it."
+        return replace(verdict, remedy=remedy)
+    return verdict
+
+
+def _about_agreeing_clocks(status: FlockStatus, rows: Sequence[ClockRow], found: dict[Hashable, str]) -> Verdict:
+    """The verdict if the members' clocks agree. A problem that the verdict describes is removed from ``found``."""
+    if "reference" in found:
+        return _far_from_reference(status, rows, found.pop("reference"))
+    if is_stuck(status):
+        return _stuck(status, rows[0], found.pop("stuck"))
+    if rejected := _rejected_peers(rows):
+        del found["rejected"]
+        return _rejected(rejected)
+    if distant := [row for row in rows if row.distant_os_us is not None]:
+        return _distant_os_clocks(status, distant, rows)
+    return _good(status, rows)
+
+
+def _rejected_peers(rows: Sequence[ClockRow]) -> list[ClockRow]:
+    return [row for row in rows[1:] if row.is_in_future]
 
 
 def _stopped(status: FlockStatus) -> Verdict:
@@ -101,22 +134,60 @@ def _with_right_os_clocks(status: FlockStatus) -> set[str]:
 
 
 def _wrong(row: ClockRow, rows: Sequence[ClockRow]) -> Verdict:
-    direction = "ahead" if (row.offset_us or 0.0) > 0 else "behind"
-    distance = f" is {duration(row.offset_us or 0.0)} {direction}.{_others(rows)}"
-    host = "its host" if row.key else "this host"
+    distance = f" is {_offset_text(row.offset_us)}.{_others(rows)}"
     if row.is_os_clock:
-        reason = "Its timestamps follow the flock, but other programs on that host use the wrong time."
-        return Verdict("wrong", ("The OS clock of ", row.name, distance), reason, f"Correct the clock of {host}.")
+        reason = "The member's own clock follows the flock, but other programs on that host use the wrong time."
+        remedy = f"Correct the clock of {_host(row)}. {_RUNBOOK}"
+        return Verdict("wrong", ("The OS clock of ", row.name, distance), reason, remedy)
     title = ("", row.name, distance) if row.key else ("This clock, ", row.name, f",{distance}")
-    remedy = f"Correct the clock of {host}, then restart its services."
+    remedy = f"Correct the clock of {_host(row)}, then restart its services. {_RUNBOOK}"
     return Verdict("wrong", title, f"{_closeness(rows)} They outvote {row.name if row.key else 'this clock'}.", remedy)
 
 
 def _several_wrong(wrong: Sequence[ClockRow], rows: Sequence[ClockRow]) -> Verdict:
-    names, more = ", ".join(row.name for row in wrong[:_MAX_NAMES]), len(wrong) - _MAX_NAMES
-    title = (f"{len(wrong)} clocks are wrong: ", f"{names} and {more} more" if more > 0 else names, f".{_others(rows)}")
-    remedy = "Correct the clocks of their hosts, then restart their services."
+    title = (f"{len(wrong)} clocks are wrong: ", _names(wrong), f".{_others(rows)}")
+    remedy = f"Correct the clocks of their hosts, then restart their services. {_RUNBOOK}"
     return Verdict("wrong", title, f"{_closeness(rows)} They outvote the wrong ones.", remedy)
+
+
+def _distant_os_clocks(status: FlockStatus, distant: Sequence[ClockRow], rows: Sequence[ClockRow]) -> Verdict:
+    """The verdict about OS clocks that are far from the flock, but that the flock does not report as wrong."""
+    if len(distant) == 1:
+        title = ("The OS clock of ", distant[0].name, f" is {_offset_text(distant[0].distant_os_us)}.")
+        remedy = f"Check the time service of {_host(distant[0])}."
+    else:
+        title = (f"{len(distant)} OS clocks are far from the flock: ", _names(distant), ".")
+        remedy = "Check the time services of their hosts."
+    reason = f"Other programs read the OS clock, but the members use their own clocks. {_closeness(rows)}"
+    is_beyond_limit = any(abs(row.distant_os_us or 0.0) > status.max_drift_us for row in distant)
+    return Verdict("wrong" if is_beyond_limit else "unknown", title, reason, remedy)
+
+
+def _rejected(rejected: Sequence[ClockRow]) -> Verdict:
+    title = ("The timestamps of ", _names(rejected), " are in the future.")
+    reason = "This member rejects them. Timestamps never go back, so they stay ahead after a clock is corrected."
+    hosts = "that host" if len(rejected) == 1 else "those hosts"
+    return Verdict("wrong", title, reason, f"Run flocktime status on {hosts}. {_RUNBOOK}")
+
+
+def _with_wrong_os_clock(verdict: Verdict, row: ClockRow) -> Verdict:
+    """Add a wrong OS clock to the verdict about the same member's timestamps."""
+    reason = f"Its OS clock is {_offset_text(row.offset_us)}. Correcting that clock does not bring the timestamps back."
+    return replace(verdict, reason=reason, remedy=f"First correct the clock of {_host(row)}. {verdict.remedy}")
+
+
+def _names(rows: Sequence[ClockRow]) -> str:
+    names = ", ".join(row.name for row in rows[:_MAX_NAMES])
+    more = len(rows) - _MAX_NAMES
+    return f"{names} and {more} more" if more > 0 else names
+
+
+def _host(row: ClockRow) -> str:
+    return "its host" if row.key else "this host"
+
+
+def _offset_text(offset_us: float | None) -> str:
+    return f"{duration(offset_us)} {'ahead' if (offset_us or 0.0) > 0 else 'behind'}"
 
 
 def _far_from_reference(status: FlockStatus, rows: Sequence[ClockRow], problem: str) -> Verdict:
@@ -152,13 +223,17 @@ def _distance(rows: Sequence[ClockRow]) -> str:
     return duration(max(1.0, max(offsets) - min(offsets)))
 
 
-def _good(rows: Sequence[ClockRow]) -> Verdict:
+def _good(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     count = len(_agreeing(rows))
     title = f"{'All ' * (count == len(rows))}{count} clocks agree."
     for state, text in (("no vote", "without a vote"), ("silent", "not heard")):
         if number := sum(row.state == state for row in rows):
             title += f" {number} {text}."
-    return Verdict("good", (title, "", ""), _closeness(rows))
+    reason = _closeness(rows)
+    os_offsets = os_clock_offsets(status)
+    if len(os_offsets) > 1:
+        reason += f" The OS clocks are within {duration(max(1.0, *map(abs, os_offsets.values())))} of the flock."
+    return Verdict("good", (title, "", ""), reason)
 
 
 def _agreeing(rows: Sequence[ClockRow]) -> list[ClockRow]:

@@ -7,7 +7,8 @@ from datetime import UTC, datetime, timedelta
 from typing import TYPE_CHECKING, Final, Literal
 
 from flocktime._common.errors import clean
-from flocktime.flock import FlockStatus, PeerStatus
+from flocktime.flock import FlockStatus, PeerStatus, Suspect
+from flocktime.flock._os_clocks import distant_os_clocks
 from flocktime.flock._split import has_common_time
 from flocktime.flock.problems import distance_text, problems, span, suspects_text
 
@@ -87,12 +88,24 @@ def summary(status: FlockStatus) -> list[tuple[str, str]]:
     if status.os_offset_us is not None:
         other = "this member's clock" if status.state == "undecided" else "the flock"
         rows.append(("OS clock", compared(status.os_offset_us - (status.offset_us or 0.0), other=other)))
+    if distant := _distant_os_clocks(status):
+        rows.append(("OS clocks", f"far from the flock: {suspects_text(distant)}"))
     if status.utc is not None:
         rows.append(("UTC", compared(status.utc.offset_us, status.utc.error_us)))
     if status.reference is not None and has_common_time(status):
         rows.append(("reference", distance_text(status)))
     rows.append(("peers", f"{status.peers_heard} of {len(status.peers)} heard, {status.voters} voted"))
     return rows + [("warning", warning) for warning in problems(status).values()]
+
+
+def _distant_os_clocks(status: FlockStatus) -> list[Suspect]:
+    """The peers whose OS clock is far from the flock, unless the warning about wrong clocks lists them."""
+    distant = distant_os_clocks(status)
+    return [
+        Suspect(peer.name, peer.node, distant[peer.name])
+        for peer in status.peers
+        if peer.name in distant and peer.node is not None and peer.verdict != "wrong"
+    ]
 
 
 def _time_text(us: int | None) -> str:
@@ -127,6 +140,7 @@ class _PeerTable:
 
     def __init__(self, status: FlockStatus, max_peers: int) -> None:
         self._peers = sorted(status.peers, key=lambda peer: _ORDER.get(peer.verdict, 0))[:max_peers]
+        self._wrong = {suspect.name for suspect in status.wrong}
 
     def __rich_console__(self, console: Console, options: ConsoleOptions) -> Iterator[Table]:
         shown, unlimited = list(_COLUMNS), options.update(max_width=10_000)
@@ -147,6 +161,10 @@ class _PeerTable:
             table.add_column(heading, justify=justify, no_wrap=not is_name, min_width=width, overflow="fold")
         for peer in self._peers:
             styles = {"verdict": COLOURS.get(peer.verdict, "")}
-            cells = (Text(clean(_COLUMNS[heading][1](peer)), styles.get(heading, "")) for heading in shown)
+            texts = {heading: _COLUMNS[heading][1](peer) for heading in shown}
+            if peer.verdict == "wrong" and peer.name not in self._wrong:
+                texts["verdict"] = "recovered"
+                styles = {}
+            cells = (Text(clean(texts[heading]), styles.get(heading, "")) for heading in shown)
             table.add_row(*cells, style="" if peer.is_heard else "dim")
         return table
