@@ -3,19 +3,20 @@
 from __future__ import annotations
 
 import re
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from contextlib import ExitStack, closing, contextmanager
 from dataclasses import replace
-from types import SimpleNamespace
 
 import pytest
 
+from flocktime import Clock, DriftError
 from flocktime.cli._shared.status_text import summary
 from flocktime.cli._shared.tcp import Address
 from flocktime.cli.main import main
 from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
-from flocktime.web._rejections import Rejections
 from tests.backends import needs_compiled_backend
 from tests.unit.flocks import HOUR_S, ROUND_S, TIMEOUT_S, flocks, introduce, together
 from tests.waiting import until
@@ -81,6 +82,41 @@ def test_timestamps_that_were_issued_an_hour_ahead(browser):
             shows(other, "All 4 clocks agree")
 
 
+def test_a_stray_client_does_not_keep_a_repaired_peer_blamed(browser):
+    """The page recovers after a new epoch, although the member keeps rejecting a client that is not a peer."""
+    source = SkewedSource(HOUR_S)
+    with member("payments", source) as payments:
+        payments.clock.now()
+        source.set_wall(-HOUR_S)
+        with right_peers(3, payments) as peer, page_of(browser, peer) as page:
+            shows(page, f"The timestamps of {payments.address} are in the future")
+            peer.clock.advance_epoch("payments was an hour ahead", force=True)
+            stray = Clock(source=SkewedSource(HOUR_S))
+            stray.update(peer.clock.now())
+            with rejecting(peer.clock, stray):
+                shows(page, "All 4 clocks agree")
+                assert "reject" not in page.inner_text("body")
+
+
+@contextmanager
+def rejecting(clock, client):
+    """Let ``clock`` reject the timestamps of ``client`` without a pause."""
+    stop = threading.Event()
+
+    def send():
+        while not stop.wait(0.002):
+            with pytest.raises(DriftError):
+                clock.update(client.now())
+
+    with ThreadPoolExecutor(1) as pool:
+        sending = pool.submit(send)
+        try:
+            yield
+        finally:
+            stop.set()
+        sending.result()
+
+
 @pytest.mark.parametrize("offset_ms", [400, 900, -400])
 def test_an_os_clock_that_is_less_than_a_second_off(browser, offset_ms):
     """The host's own page, a peer's page and the peer's status all show the offset."""
@@ -140,12 +176,3 @@ def test_agreement_states_the_distance_of_the_os_clocks():
     found = verdict(TOGETHER, GOOD, replace(GOOD, name="stock:1", os_clock_us=-80_000.0), os_offset_us=0.0)
     assert found.tone == "good"
     assert found.reason.endswith("The OS clocks are within 80 ms of the flock.")
-
-
-def test_a_member_that_was_behind_blames_no_peer():
-    """The member rejected correct timestamps until its own clock was corrected."""
-    rejections = Rejections()
-    for offset_us, count in [(3.6e9, 3), (0.0, 6), (0.0, 6)]:
-        stats = SimpleNamespace(refused_drift=count, refused_nodes=(1, 2, 3))
-        rejections.update(replace(TOGETHER, offset_us=offset_us), stats)
-        assert rejections.nodes == ()

@@ -68,7 +68,7 @@ def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> lis
 
 def state_text(row: ClockRow) -> str:
     """The text in the column "State". It includes the faults that the row's offset does not show."""
-    parts = ["wrong OS clock" if row.is_os_clock else row.state]
+    parts: list[str] = ["wrong OS clock" if row.is_os_clock else row.state]
     if row.distant_os_us is not None and row.state != "wrong":
         parts.append(f"OS clock {duration(row.distant_os_us, sign=True)}")
     if row.is_in_future:

@@ -72,7 +72,7 @@ class History:
             "name": rows[0].name,
             "time_us": status.time_us,
             "now_ms": _now_ms(),
-            "verdict": asdict(judge(status, rows)),
+            "verdict": asdict(judge(status, rows, self._rejections.unconfirmed)),
             "clocks": [_cells(row) for row in shown],
             "more": len(rows) - len(shown),
             "history": [

@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import Hashable, Sequence
+from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
@@ -40,8 +40,8 @@ class Verdict:
     warnings: tuple[str, ...] = ()
 
 
-def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
-    """The judgement about the clocks of ``clock_rows(status)``."""
+def judge(status: FlockStatus, rows: Sequence[ClockRow], unconfirmed_nodes: Collection[int] = ()) -> Verdict:
+    """The judgement about the clocks of ``clock_rows(status)``. ``unconfirmed_nodes`` is ``Rejections.unconfirmed``."""
     found = problems(status)
     silence = found.pop("silence", "Check that other members are running, and check addresses, firewalls and keys")
     wrong = [row for row in rows if row.state == "wrong"]
@@ -70,6 +70,14 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
         verdict = _about_agreeing_clocks(status, rows, found)
     if is_stuck(status) or rejected:  # An operator has to act, even if the headline is about another problem.
         verdict = replace(verdict, tone="wrong")
+    unconfirmed_keys = {peer.name for peer in status.peers if peer.node in unconfirmed_nodes}
+    if unconfirmed := [row for row in rows if row.key in unconfirmed_keys]:
+        found["unconfirmed"] = (
+            f"this member recently rejected timestamps of {_names(unconfirmed)}, and cannot tell whether it still does. "
+            "Run flocktime status there"
+        )
+        if verdict.tone == "good":
+            verdict = replace(verdict, tone="unknown")
     said = ("suspects itself", ("wrong", tuple(suspect.name for suspect in status.wrong))) if wrong else ()
     return replace(verdict, warnings=tuple(text for key, text in found.items() if key not in said))
 
