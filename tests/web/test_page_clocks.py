@@ -74,6 +74,9 @@ def test_timestamps_that_were_issued_an_hour_ahead(browser):
             other_title = f"The timestamps of {payments.address} are in the future"
             shows(own, own_title, "Its OS clock is 1 h ahead", RUNBOOK)
             shows(other, other_title, "Its OS clock is 1 h ahead", RUNBOOK)
+            for width in (400, 1100):
+                other.set_viewport_size({"width": width, "height": 750})
+                assert other.evaluate("document.documentElement.scrollWidth") == width
             source.set_wall(-HOUR_S)
             shows(own, own_title, "agrees, timestamps ahead", RUNBOOK)
             shows(other, other_title, "agrees, timestamps ahead", RUNBOOK)
