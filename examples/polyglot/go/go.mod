@@ -1,3 +1,3 @@
 module flocktime
 
-go 1.22
+go 1.27

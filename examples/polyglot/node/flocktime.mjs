@@ -1,6 +1,6 @@
 // A hybrid logical clock for Node services that exchange HTTP messages with Python services.
 //
-// Copy this file into your service. It needs only Node 20 or newer, and implements flocktime's docs/reference/wire-format.md.
+// Copy this file into your service. It needs only Node 26 or newer, and implements flocktime's docs/reference/wire-format.md.
 // Use one Clock for the server, the client and the logger:
 //
 //   const clock = new Clock();

@@ -1,6 +1,6 @@
 module otelgateway
 
-go 1.26.0
+go 1.27.0
 
 require (
 	go.opentelemetry.io/contrib/instrumentation/net/http/otelhttp v0.73.0
@@ -18,5 +18,5 @@ require (
 	go.opentelemetry.io/otel/log v1.48.0 // indirect
 	go.opentelemetry.io/otel/metric v1.48.0 // indirect
 	go.opentelemetry.io/otel/trace v1.48.0 // indirect
-	golang.org/x/sys v0.50.0 // indirect
+	golang.org/x/sys v0.51.0 // indirect
 )

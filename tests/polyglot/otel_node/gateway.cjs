@@ -2,11 +2,17 @@
 //
 // It calls the URL in its argument for each request, and prints its own URL when it listens.
 
+const { context, propagation, trace } = require("@opentelemetry/api");
+const { AsyncLocalStorageContextManager } = require("@opentelemetry/context-async-hooks");
+const { CompositePropagator, W3CBaggagePropagator, W3CTraceContextPropagator } = require("@opentelemetry/core");
 const { registerInstrumentations } = require("@opentelemetry/instrumentation");
 const { HttpInstrumentation } = require("@opentelemetry/instrumentation-http");
-const { NodeTracerProvider } = require("@opentelemetry/sdk-trace-node");
+const { TracerProvider } = require("@opentelemetry/sdk-trace");
 
-new NodeTracerProvider().register();
+const propagators = [new W3CTraceContextPropagator(), new W3CBaggagePropagator()];
+context.setGlobalContextManager(new AsyncLocalStorageContextManager());
+propagation.setGlobalPropagator(new CompositePropagator({ propagators }));
+trace.setGlobalTracerProvider(new TracerProvider());
 registerInstrumentations({ instrumentations: [new HttpInstrumentation()] });
 
 // The instrumentation patches this module when it is loaded.
