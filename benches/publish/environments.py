@@ -19,7 +19,7 @@ HOME = ROOT / ".check/publish"
 KAFKA_JARS = ROOT / ".check/kafka"
 POSTGRES_PROGRAMS = {"pg_ctlcluster": "apt-get install postgresql"}
 REDIS_PROGRAMS = {"redis-server": "apt-get install redis-server"}
-KAFKA_PROGRAMS = {"java": "apt-get install default-jre-headless", "mvn": "apt-get install maven"}
+KAFKA_PROGRAMS = {"java": "https://adoptium.net", "mvn": "https://maven.apache.org"}
 #: The programs that each page needs, with their source.
 PROGRAMS = {
     "conditions": {},
@@ -60,8 +60,10 @@ def install(environment: Environment) -> None:
     pip = [_python(environment), "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--no-warn-conflicts"]
     for file in environment.requirements:
         _run([*pip, "--requirement", f"benches/{file}"])
+    # The engines need Python 3.12, which flocktime does not support.
+    this_tree = ["--force-reinstall", "--no-deps", "--ignore-requires-python", "."]
     # With a shared folder, Cargo would compile the binding again for each interpreter in each run.
-    _run([*pip, "--force-reinstall", "--no-deps", "."], CARGO_TARGET_DIR=str(prefix / "target"))
+    _run([*pip, *this_tree], CARGO_TARGET_DIR=str(prefix / "target"))
 
 
 def install_kafka() -> None:

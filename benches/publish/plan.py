@@ -30,10 +30,11 @@ class Job(NamedTuple):
     command: str
 
 
+#: c-uuid-v7 has no wheels for Python 3.15.
 GIL = Environment("3.14", ("python=3.14", "python-gil"), ("publish/requirements.txt",))
 FREE_THREADED = Environment("3.14t", ("python=3.14", "python-freethreading"), ("comparison/requirements.txt",))
-#: Bytewax has no wheels for Python 3.14.
-ENGINES = Environment("3.11", ("python=3.11",), ("comparison/engines.txt", "comparison/engines-kafka.txt"))
+#: Bytewax has no wheels for a later Python.
+ENGINES = Environment("3.12", ("python=3.12",), ("comparison/engines.txt", "comparison/engines-kafka.txt"))
 
 #: The jobs of each page, by the name under which the tables in ``tools/manual/figures`` find their records.
 PAGES = {

@@ -3,7 +3,7 @@
 Each part has its own process. The writer and the collectors first store a few rows. After ``--settle`` seconds, all parts are
 measured together for ``--seconds``. ``--rtts`` are the round-trip times to the servers, in milliseconds.
 
-Takes 40 s. Needs PostgreSQL, psycopg, redis-server, confluent-kafka, Java 17 and the folder ``KAFKA_JARS``.
+Takes 40 s. Needs PostgreSQL, psycopg, redis-server, confluent-kafka, Java 25 and the folder ``KAFKA_JARS``.
 """
 
 from __future__ import annotations

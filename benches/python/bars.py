@@ -52,8 +52,8 @@ BARS = (
     Bar("now", PURE, 6.0, faster=True),
     Bar("now", PEER, 1.0, faster=True),
     Bar("now", PEER_CLOCK, 1.5, faster=True),
-    Bar("now", TIME_NS.owner, limit_for(older=1.0, gil=0.8, free_threaded=0.92)),
-    Bar("update", TIME_NS.owner, limit_for(older=1.0, gil=1.0, free_threaded=1.08)),
+    Bar("now", TIME_NS.owner, limit_for(gil=0.8, free_threaded=0.92)),
+    Bar("update", TIME_NS.owner, limit_for(gil=1.0, free_threaded=1.08)),
     Bar("round_trip_text", DATETIME, 4.0, faster=True),
     Bar("round_trip_text", PEER, 1.2, faster=True),
 )

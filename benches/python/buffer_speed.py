@@ -59,12 +59,12 @@ class Bar:
 
 
 BARS = (
-    Bar(STAMPED, limit_for(older=0.95, gil=1.0, free_threaded=1.3)),
-    Bar(GIVEN, limit_for(older=1.2, gil=1.62, free_threaded=1.8)),
+    Bar(STAMPED, limit_for(gil=1.0, free_threaded=1.3)),
+    Bar(GIVEN, limit_for(gil=1.62, free_threaded=1.8)),
     Bar(DELAYED, None),
     Bar(BATCHED, None),
     Bar(WAITING, 1.15),
-    Bar(DRAINED, limit_for(older=3.0, gil=2.4, free_threaded=0.85), faster=True),
+    Bar(DRAINED, limit_for(gil=2.4, free_threaded=0.85), faster=True),
     Bar(CONSUMED, None, faster=True),
 )
 

@@ -193,8 +193,7 @@ def _add_case(table: Table, case: str, turns: int, seconds: float) -> None:
 
 def measure(turns: int, seconds: float) -> Table:
     """Measure all cases. In each turn, the buffer and the queue run for ``seconds`` each."""
-    has_gil = sys.version_info < (3, 13) or sys._is_gil_enabled()
-    if has_gil or sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2:
+    if sys._is_gil_enabled() or sys.platform != "linux" or len(os.sched_getaffinity(0)) < 2:
         raise HarnessError("the threads cannot run in parallel: use free-threaded Python on Linux, with two cores")
     table = Table("buffer_threads", "a buffer or a clock between two cores", {"turns": turns, "seconds": seconds})
     gc.disable()  # Otherwise each timed loop would enable the collector again while the other thread is still timed.

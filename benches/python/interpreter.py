@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
-import sys
 import sysconfig
 
 __all__ = ["limit_for"]
 
 
-def limit_for(*, older: float, gil: float, free_threaded: float) -> float:
-    """Select a limit. ``older`` was set on CPython 3.11, and the others on an optimised CPython 3.14."""
+def limit_for(*, gil: float, free_threaded: float) -> float:
+    """Select a limit. Both were set on an optimised CPython 3.14."""
     if sysconfig.get_config_var("Py_GIL_DISABLED"):
         return free_threaded
-    return gil if sys.version_info >= (3, 14) else older
+    return gil

@@ -1,6 +1,6 @@
 """Stream windows over a Kafka topic, beside a plain loop that decodes and counts, and sessions beside tumbling windows.
 
-Takes 15 min. Needs Java 17 and the folder ``KAFKA_JARS``: ./check kafka installs it as .check/kafka.
+Takes 15 min. Needs Java 25 and the folder ``KAFKA_JARS``: ./check kafka installs it as .check/kafka.
 """
 
 from __future__ import annotations

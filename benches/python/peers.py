@@ -157,10 +157,10 @@ def _uuid7(owner: str, module: Any) -> list[Subject]:
     ]
 
 
-def uuid_round_trips(owner: str, module: Any, generator: str = "uuid7") -> list[Subject]:
+def uuid_round_trips(owner: str, module: Any) -> list[Subject]:
     """Generate, encode and decode an id with the interface of the module ``uuid``. There is nothing to merge."""
-    as_text = f"text = str(module.{generator}()); result = module.UUID(text)"
-    as_bytes = f"data = module.{generator}().bytes; result = module.UUID(bytes=data)"
+    as_text = "text = str(module.uuid7()); result = module.UUID(text)"
+    as_bytes = "data = module.uuid7().bytes; result = module.UUID(bytes=data)"
     return [
         Subject("round_trip_text", owner, loop_of(as_text, module=module)),
         Subject("round_trip_bytes", owner, loop_of(as_bytes, module=module)),

@@ -3,7 +3,7 @@
 The engines read the same topic in turns, and must store the same rows. The limits apply to the median ratio of CPU times, for
 the collector and PostgreSQL together. In the live shapes, flocktime and Pathway keep up with a producer instead.
 
-Takes 11 min. Needs root, PostgreSQL, Java 17, KAFKA_JARS and the engines in benches/comparison/README.md.
+Takes 11 min. Needs root, PostgreSQL, Java 25, KAFKA_JARS and the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations

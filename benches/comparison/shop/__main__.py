@@ -3,7 +3,7 @@
 The engines run alternately on the same events. The benchmark counts the orders that get an outdated price, and measures the CPU
 time and the memory of the recipes in docs/guide/joins.md.
 
-Takes 5 min. Needs root, Java 17, KAFKA_JARS and the engines in benches/comparison/README.md.
+Takes 5 min. Needs root, Java 25, KAFKA_JARS and the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations

@@ -6,7 +6,7 @@ A proxy adds each round-trip time of ``--rtts``, in milliseconds. A backlog has 
 Two parts run only if ``--parts`` names them. ``kafka200`` has 200 partitions. ``pathway`` needs ``--loads backlog``, root, and
 the engines in benches/comparison/README.md.
 
-Takes 3 min. Needs PostgreSQL, psycopg, redis-server, confluent-kafka, Java 17 and the folder ``KAFKA_JARS``.
+Takes 3 min. Needs PostgreSQL, psycopg, redis-server, confluent-kafka, Java 25 and the folder ``KAFKA_JARS``.
 """
 
 from __future__ import annotations
