@@ -23,7 +23,7 @@ def absolute(text: str, repository: str, tag: str) -> str:
 
 def for_the_index(text: str) -> str:
     """Return the README with instructions to install a wheel, instead of those to build from source."""
-    install = "## Install\n\n```sh\npip install 'flocktime[cli]'     # for Python 3.11 or newer\n```\n\n"
+    install = "## Install\n\n```sh\npip install 'flocktime[cli]'     # for Python 3.13 or newer\n```\n\n"
     return re.sub(r"## Install\n.*?(?=^## )", install, text, count=1, flags=re.DOTALL | re.MULTILINE)
 
 

@@ -1,10 +1,14 @@
 # The step flink. ./check sources this file, and provides its variables and helper functions.
 
-# Stream windows on Apache Flink. This installs 845 MB, and needs Java 17, Maven and 4 GB of memory.
+# Stream windows on Apache Flink. This installs 845 MB, and needs micromamba, Java 25, Maven and 4 GB of memory.
 flink() {
-  local connector=5.0.0-2.2
+  local connector=5.1.0-2.3 # the latest, because there is none for Flink 2.4 yet
+  local interpreter=$PWD/$home/flink-python
   say 'install: Apache Flink, in an environment of its own'
-  pure_environment "$home/flink"
+  # PyFlink has no build for a later Python.
+  [ -x "$interpreter/bin/python" ] ||
+    micromamba create --quiet --yes --prefix "$interpreter" --channel conda-forge python=3.13 python-gil pip
+  PYTHON=$interpreter/bin/python pure_environment "$home/flink"
   UV_CONSTRAINT=$pins/flink.txt uv pip install --python "$home/flink" \
     --requirements pyproject.toml --extra flights --extra flink --extra kafka --extra testing --group check-flink
   install_kafka
