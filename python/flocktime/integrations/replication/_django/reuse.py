@@ -73,7 +73,7 @@ def _locking_at_first_query(model: Any, alias: str) -> Any:
     """Take SQLite's write lock as late as possible. A field's ``pre_save`` may read, or write through another connection."""
     lock_once = cache(partial(model._lock_sqlite, alias))
 
-    def lock_and_execute(execute: Callable[..., T], *query: Any) -> T:
+    def lock_and_execute[T](execute: Callable[..., T], *query: Any) -> T:
         lock_once()
         return execute(*query)
 
