@@ -6,7 +6,9 @@ import pytest
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, rule
 
-from flocktime.order import CausalBuffer, CausalBufferFull, Delivery, VersionVector, causal_buffer, held
+from flocktime.order import CausalBuffer, CausalBufferFull, Delivery, VersionVector
+from flocktime.order._causal import buffer as causal_buffer
+from flocktime.order._causal import held
 from tests.machines import run_machine
 from tests.order.causal_oracle import Message, Oracle
 from tests.reach import sometimes

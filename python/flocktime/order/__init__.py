@@ -4,7 +4,7 @@
 ``CausalBuffer`` reorders messages from several logs by their dependencies.
 """
 
-from flocktime.order.causal_buffer import CausalBuffer, CausalBufferFull, CausalBufferStats
+from flocktime.order._causal.buffer import CausalBuffer, CausalBufferFull, CausalBufferStats
 from flocktime.order.delivery import Delivery
 from flocktime.order.feeds import FeedFailed
 from flocktime.order.in_order import in_order

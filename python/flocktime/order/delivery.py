@@ -9,7 +9,7 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime.order.version_vector import MAX_POSITION, VersionVector
 
 if TYPE_CHECKING:
-    from flocktime.order.held import Held
+    from flocktime.order._causal.held import Held
 
 
 NOTHING: Final = VersionVector()

@@ -22,11 +22,11 @@ from flocktime._common.arguments import integer, seconds
 from flocktime._common.errors import short_repr
 from flocktime._common.stats import _Snapshot
 from flocktime._common.steady import monotonic
-from flocktime.order._overdue import WARN_AFTER_S, HoldPolicy, OverduePolicy
-from flocktime.order._redelivery import check_lane, check_late, end_replay, was_handled
-from flocktime.order._snapshot import Snapshot
+from flocktime.order._causal.held import Held, Waits
+from flocktime.order._causal.overdue import WARN_AFTER_S, HoldPolicy, OverduePolicy
+from flocktime.order._causal.redelivery import check_lane, check_late, end_replay, was_handled
+from flocktime.order._causal.snapshot import Snapshot
 from flocktime.order.delivery import NOTHING, Delivery, Log
-from flocktime.order.held import Held, Waits
 from flocktime.order.progress import BufferProgress, Progress
 from flocktime.order.version_vector import (
     MAX_NAME,

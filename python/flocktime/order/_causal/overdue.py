@@ -12,9 +12,9 @@ from typing import Final, NamedTuple
 
 from flocktime._common.errors import short_repr
 from flocktime._common.log import logger
-from flocktime.order._backlog import longest_wait, on_schedule_until, warn_of_extended_wait
+from flocktime.order._causal.backlog import longest_wait, on_schedule_until, warn_of_extended_wait
+from flocktime.order._causal.held import Held, Waits
 from flocktime.order.delivery import Delivery, Log
-from flocktime.order.held import Held, Waits
 from flocktime.order.version_vector import MAX_POSITION, covers, log_of
 
 #: With ``max_wait=None``, the buffer warns once a message has been held for this many seconds.

@@ -15,8 +15,8 @@ from typing import Final
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import short_repr
 from flocktime._common.log import logger
+from flocktime.order._causal.held import Held
 from flocktime.order.delivery import Log
-from flocktime.order.held import Held
 
 #: By default, a message waits at most ``MAX_WAITS * max_wait`` for a log that is still advancing. The wait needs a limit, because
 #: the dependency may not exist.
