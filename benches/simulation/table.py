@@ -10,7 +10,7 @@ from typing import Any
 from benches.simulation.work import Result
 
 from flocktime.simulation import Limit, Scenario, Verdict
-from flocktime.simulation.limits import EVERYWHERE
+from flocktime.simulation._limits import EVERYWHERE
 
 _HEAD = "| scenario | | worst | median | limit | |\n|---|---|---:|---:|---|---|"
 

@@ -5,7 +5,7 @@ from __future__ import annotations
 import pytest
 
 from flocktime.cli.main import main
-from flocktime.flock.keys import checked_keys
+from flocktime.flock._keys import checked_keys
 
 
 def test_a_new_key(capsys: pytest.CaptureFixture[str]) -> None:

@@ -16,7 +16,7 @@ import pytest
 from flocktime.cli._shared.tcp import Address, DeadlineReader, DeadlineWriter
 from flocktime.cli.node import server as module
 from flocktime.cli.node.server import StatusServer
-from flocktime.events.waiting import Deadline
+from flocktime.events._waiting import Deadline
 from flocktime.flock import Flock, FlockStatus
 from tests.addresses import silent_peer
 

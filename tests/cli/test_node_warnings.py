@@ -12,7 +12,7 @@ import pytest
 from flocktime.cli.main import main
 from flocktime.cli.node import output
 from flocktime.flock import Flock, new_key
-from flocktime.flock.problems import ADVICE
+from flocktime.flock._problems import ADVICE
 from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import PATIENCE_S
 from tests.interpreters import Python, environment

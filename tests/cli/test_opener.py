@@ -17,8 +17,8 @@ from flocktime._backend import BACKEND
 from flocktime._text.files import encoding_of, unpacked
 from flocktime.cli.main import main
 from flocktime.replay import Limits, LogError, _reading, read_log
+from flocktime.replay._formats import _otlp_lines
 from flocktime.replay.deskew import find_correction
-from flocktime.replay.formats import _otlp_lines
 from tests.replay.span_lines import line
 
 LIBRARIES = [gzip, bz2, lzma]

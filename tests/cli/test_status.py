@@ -26,7 +26,7 @@ from flocktime.cli._shared.tcp import Address, parse_address
 from flocktime.cli.main import main
 from flocktime.cli.node.server import StatusServer
 from flocktime.cli.status import InvalidStatus, Unreachable, ask, parse_status
-from flocktime.events import waiting
+from flocktime.events import _waiting as waiting
 from flocktime.flock import Flock, ReferenceStatus
 from flocktime.flock._page_files import Report, write_report
 from tests.addresses import refusing_server

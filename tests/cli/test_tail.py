@@ -10,10 +10,10 @@ import pytest
 
 from flocktime.cli.main import _parser
 from flocktime.cli.tail.report import as_json
+from flocktime.replay._formats import read_spans
 from flocktime.replay._tail.calls import ServiceNames, calls_by_request
 from flocktime.replay._tail.cost import expected_slowest
 from flocktime.replay._tail.slow_calls import evaluated
-from flocktime.replay.formats import read_spans
 from tests.cli.call_world import System
 from tests.cli.costliest import names_the_costliest
 from tests.replay.recorded import needs_traces, path_of

@@ -16,7 +16,7 @@ import pytest
 from flocktime import BACKEND
 from flocktime.cli.main import main
 from flocktime.replay import Limits, _reading, find_correction, slow_calls
-from flocktime.replay.formats import _otlp_lines, read_spans
+from flocktime.replay._formats import _otlp_lines, read_spans
 from tests.interpreters import run_python
 from tests.replay.scenes import CLIENT, SERVER, Process, Scene
 

@@ -8,8 +8,7 @@ from socket import create_server
 
 import pytest
 
-from flocktime.integrations import refusals
-from flocktime.integrations._shared import own_hosts
+from flocktime.integrations._shared import own_hosts, refusals
 from flocktime.integrations.logging import _stamping
 from tests.interpreters import Python
 

@@ -78,7 +78,7 @@ def test_a_member_on_a_restarted_page_waits_at_its_first_use(tmp_path, monkeypat
     page, slept = tmp_path / "page", []
     run_python("-c", USE_PAGE_AND_CRASH, page, str(time.time_ns() // 1000))
     memory(page).unlink()
-    monkeypatch.setattr("flocktime.flock.flock.wait_out_lead", slept.append)
+    monkeypatch.setattr("flocktime.flock._flock.wait_out_lead", slept.append)
     monkeypatch.setattr(lease_lead, "wait_out_lead", slept.append)
     with Flock(page=page) as flock:
         assert not slept

@@ -10,8 +10,8 @@ import pytest
 from flocktime import Clock, Timestamp
 from flocktime.integrations import headers
 from flocktime.integrations._shared import receiving
+from flocktime.integrations._shared.refusals import RefusalLog
 from flocktime.integrations.headers import HEADER
-from flocktime.integrations.refusals import RefusalLog
 from flocktime.testing import SkewedSource
 
 __all__ = ["SERVER_BEHIND_S", "check_hostile_headers", "check_order", "clocks"]

@@ -12,7 +12,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 from werkzeug.serving import make_server
 
-from flocktime.integrations.refusals import RefusalLog
+from flocktime.integrations._shared.refusals import RefusalLog
 from tests.interpreters import environment
 from tests.repository import ROOT
 from tests.servers import PATIENCE_S, served

@@ -14,9 +14,9 @@ import pytest
 
 from flocktime import Clock, Timestamp
 from flocktime.integrations import asgi, wsgi
+from flocktime.integrations._shared.refusals import MAX_WARNINGS, PERIOD_S, RefusalLog
 from flocktime.integrations.headers import HEADER, extract
 from flocktime.integrations.httpx import event_hooks
-from flocktime.integrations.refusals import MAX_WARNINGS, PERIOD_S, RefusalLog
 from flocktime.testing import ManualSource
 
 START_US = 1_800_000_000_000_000

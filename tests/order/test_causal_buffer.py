@@ -10,7 +10,8 @@ from typing import Any
 
 import pytest
 
-from flocktime.order import CausalBuffer, CausalBufferFull, InvalidVersionVector, VersionVector, progress
+from flocktime.order import CausalBuffer, CausalBufferFull, InvalidVersionVector, VersionVector
+from flocktime.order import _progress as progress
 from flocktime.order._causal import buffer as causal_buffer
 from tests.buffers import TIMEOUT_S, Running
 from tests.order.causal_messages import handle_all, past, take

@@ -8,7 +8,8 @@ from random import Random
 
 import pytest
 
-from flocktime.order import CausalBuffer, VersionVector, progress
+from flocktime.order import CausalBuffer, VersionVector
+from flocktime.order import _progress as progress
 from tests.tracing import count_steps
 
 

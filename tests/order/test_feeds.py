@@ -12,7 +12,7 @@ import pytest
 
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import FeedFailed, in_order, in_order_async
-from flocktime.order.feeds import Feeds
+from flocktime.order._feeds import Feeds
 
 HOUR = 3600
 PAIR = Timestamp(1), "event"

@@ -11,7 +11,7 @@ import pytest
 
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import Watermark
-from flocktime.order.feeds import Feeds
+from flocktime.order._feeds import Feeds
 from flocktime.testing import ManualSource
 from tests.stamps import NOW_US
 
@@ -23,7 +23,7 @@ class Collector:
     """A consumer of event buffers and connections. A connection is a ``deque`` of what has arrived at its socket."""
 
     def __init__(self, monkeypatch) -> None:
-        monkeypatch.setattr("flocktime.order.feeds.monotonic", lambda: self.now)
+        monkeypatch.setattr("flocktime.order._feeds.monotonic", lambda: self.now)
         self.now, self.source = 0.0, ManualSource(start_us=NOW_US)
         self.clock = Clock(source=self.source)
         self.received = []

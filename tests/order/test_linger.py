@@ -17,7 +17,7 @@ import pytest
 
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import FeedFailed, Watermark, in_order, in_order_async
-from flocktime.order.feeds import Feeds
+from flocktime.order._feeds import Feeds
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S
 from tests.order.live_feed import Live

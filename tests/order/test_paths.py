@@ -14,7 +14,8 @@ from typing import NamedTuple
 import pytest
 
 from flocktime import Clock, EventBuffer, Timestamp
-from flocktime.order import Watermark, _short_path, feeds
+from flocktime.order import Watermark, _short_path
+from flocktime.order import _feeds as feeds
 from flocktime.order.merge import Merge
 from flocktime.testing import ManualSource
 from tests.reach import sometimes

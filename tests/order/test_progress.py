@@ -18,8 +18,10 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from flocktime.events.waiting import Deadline
-from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector, poll, progress
+from flocktime.events._waiting import Deadline
+from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector
+from flocktime.order import _poll as poll
+from flocktime.order import _progress as progress
 from tests.buffers import TIMEOUT_S, Running, together
 from tests.order.causal_messages import Counted, few_names, holds, small
 from tests.processes.children import forked

@@ -17,7 +17,8 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime import Clock, EventBuffer
-from flocktime.order import feeds, in_order, in_order_async
+from flocktime.order import _feeds as feeds
+from flocktime.order import in_order, in_order_async
 from flocktime.order.merge import Merge
 from flocktime.testing import ManualSource
 from tests.stamps import NOW_US

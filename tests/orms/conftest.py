@@ -12,7 +12,7 @@ import sqlalchemy as sa
 from django.test.utils import isolate_apps
 from sqlalchemy.orm import DeclarativeBase, Session
 
-from flocktime.integrations.refusals import RefusalLog
+from flocktime.integrations._shared.refusals import RefusalLog
 from flocktime.integrations.replication import _receiving
 from tests.orms import django_project
 from tests.orms.sites import SITES

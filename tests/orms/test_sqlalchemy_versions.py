@@ -9,7 +9,7 @@ import sqlalchemy as sa
 from sqlalchemy.orm import Session, mapped_column
 
 from flocktime import Clock, Timestamp
-from flocktime.integrations.refusals import RefusalLog
+from flocktime.integrations._shared.refusals import RefusalLog
 from flocktime.integrations.replication import ReplicationError
 from flocktime.integrations.replication._sqlalchemy import mariadb
 from flocktime.integrations.replication.sqlalchemy import apply, changes

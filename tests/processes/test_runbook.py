@@ -20,7 +20,7 @@ from flocktime import Clock, Timestamp
 from flocktime.cli._shared.tcp import parse_address
 from flocktime.cli.status import ask
 from flocktime.flock import Flock, FlockStatus, new_key
-from flocktime.flock.problems import problems
+from flocktime.flock._problems import problems
 from flocktime.testing import SkewedSource
 from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page.records import memory

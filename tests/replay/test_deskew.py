@@ -16,13 +16,13 @@ import pytest
 
 from flocktime.cli.main import _parser
 from flocktime.replay import read_log
+from flocktime.replay._formats import read_spans
+from flocktime.replay._formats.json_documents import DECODER
+from flocktime.replay._formats.json_spans import places
 from flocktime.replay._skew.evidence import Evidence, Process
 from flocktime.replay._skew.fits import Segment
 from flocktime.replay._skew.offsets import Offsets
 from flocktime.replay.deskew import Correction
-from flocktime.replay.formats import read_spans
-from flocktime.replay.formats.json_documents import DECODER
-from flocktime.replay.formats.json_spans import places
 from tests.replay.systems import MS, SECOND, Clock, System
 
 if TYPE_CHECKING:

@@ -5,7 +5,7 @@ import json
 import pytest
 
 from flocktime.replay import read_log, slow_calls
-from flocktime.replay.formats.text import MAX_LINE
+from flocktime.replay._formats.text import MAX_LINE
 
 from .otlp import START
 

@@ -19,17 +19,17 @@ from flocktime.cli.main import _parser
 from flocktime.cli.replay import command as replay_command
 from flocktime.cli.tail import command as tail
 from flocktime.replay import Limits, Recording, ReplayResult, _reading, read_log, read_logs, replay
+from flocktime.replay._formats import _otlp_lines as lines
+from flocktime.replay._formats import read_spans
+from flocktime.replay._formats._otlp_lines import Unsuited
+from flocktime.replay._formats.json_spans import Documents
 from flocktime.replay._skew.fits import Segment
 from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.offsets import Offsets
+from flocktime.replay._spans import record
 from flocktime.replay._summary import Summary, summarise, summary_of
 from flocktime.replay._tail.calls import calls_by_request, calls_in_lines
 from flocktime.replay._tail.cost import Costs, costs
-from flocktime.replay.formats import _otlp_lines as lines
-from flocktime.replay.formats import read_spans
-from flocktime.replay.formats._otlp_lines import Unsuited
-from flocktime.replay.formats.json_spans import Documents
-from flocktime.replay.spans import record
 from tests.interpreters import environment, run_python
 
 from .formats import TEXTS

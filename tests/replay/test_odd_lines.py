@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 import pytest
 
 from flocktime.replay import LogError, read_log, replay
-from flocktime.replay.formats import json_spans
+from flocktime.replay._formats import json_spans
 
 from .logs import recorded, replayed
 

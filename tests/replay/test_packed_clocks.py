@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 import pytest
 
 from flocktime.replay import LogError, replay
-from flocktime.replay.formats._packed_clocks import PackedClocks
+from flocktime.replay._formats._packed_clocks import PackedClocks
 from tests.tracing import count_steps
 
 from .logs import recorded

@@ -11,9 +11,9 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from flocktime.replay import Limits, read_log
-from flocktime.replay.formats import text as texts
-from flocktime.replay.formats.json_documents import LINE, documents
-from flocktime.replay.formats.text import Text
+from flocktime.replay._formats import text as texts
+from flocktime.replay._formats.json_documents import LINE, documents
+from flocktime.replay._formats.text import Text
 
 if TYPE_CHECKING:
     from pathlib import Path

@@ -20,7 +20,7 @@ if TYPE_CHECKING:
 @pytest.fixture(autouse=True)
 def _as_large_files(monkeypatch: pytest.MonkeyPatch) -> None:
     """Small files with sessions would go to the fallback, and ``Scene.corrected`` would compare that reader with itself."""
-    monkeypatch.setattr("flocktime.replay.formats._otlp_lines.SMALL", 0)
+    monkeypatch.setattr("flocktime.replay._formats._otlp_lines.SMALL", 0)
 
 
 def visits(offsets_ms: list[float], resource: dict[str, str], *, on_resource: bool = False, seed: int = 1) -> Scene:

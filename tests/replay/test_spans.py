@@ -6,7 +6,7 @@ import json
 from typing import Any
 
 from flocktime.replay import EdgeKind, Recording, replay
-from flocktime.replay.spans import Span
+from flocktime.replay._spans import Span
 
 from .logs import recorded
 

@@ -12,8 +12,8 @@ from typing import Any
 import pytest
 
 from flocktime.replay import LogError, Recording, read_log, replay
-from flocktime.replay.formats._moving import move
-from flocktime.replay.formats.json_spans import places
+from flocktime.replay._formats._moving import move
+from flocktime.replay._formats.json_spans import places
 from tests.replay.otlp import START, TRACE, Call, Row, otlp, otlp_span
 
 from .formats import (

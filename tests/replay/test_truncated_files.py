@@ -6,7 +6,7 @@ import pytest
 
 from flocktime.cli.main import main
 from flocktime.replay import LogError, read_log
-from flocktime.replay.formats.text import PIECE
+from flocktime.replay._formats.text import PIECE
 
 from .span_lines import line
 

@@ -8,10 +8,10 @@ import pytest
 from flocktime import BACKEND
 from flocktime.cli.main import main
 from flocktime.replay import LogError, _reading, read_log, slow_calls
+from flocktime.replay._formats import _otlp_lines
+from flocktime.replay._formats.span_fields import SpanReader
 from flocktime.replay._summary import summary_of
 from flocktime.replay.deskew import OneTrace, find_correction
-from flocktime.replay.formats import _otlp_lines
-from flocktime.replay.formats.span_fields import SpanReader
 
 from .otlp import START, TRACE, otlp
 

@@ -11,7 +11,7 @@ from typing import Any
 import pytest
 
 from flocktime.simulation import CATALOGUE, Run, Scenario, ScenarioError, find_scenario, simulate
-from flocktime.simulation.limits import contraction_of_random_peers, contraction_of_ring, timestamps_moved_us
+from flocktime.simulation._limits import contraction_of_random_peers, contraction_of_ring, timestamps_moved_us
 from tests.simulation.worlds import AVERAGING
 
 #: A single link, for scenarios that need measured ones.

@@ -10,7 +10,8 @@ from pathlib import Path
 
 import pytest
 
-from flocktime.simulation import Outcome, ScenarioError, read_scenario, running, simulate
+from flocktime.simulation import Outcome, ScenarioError, read_scenario, simulate
+from flocktime.simulation import _running as running
 from tests.repository import ROOT
 from tests.simulation.worlds import small
 

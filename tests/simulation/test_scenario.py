@@ -10,7 +10,7 @@ from typing import Any
 import pytest
 
 from flocktime.simulation import Limit, Scenario, ScenarioError, Verdict
-from flocktime.simulation.scenario import MIN_SEEDS_FOR_MEDIAN, median_interval
+from flocktime.simulation._scenario import MIN_SEEDS_FOR_MEDIAN, median_interval
 
 
 def limit(**fields: Any) -> Limit:

@@ -179,7 +179,7 @@ def test_an_empty_event_of_a_buffer_is_bad():
 @pytest.mark.parametrize(("query", "counted"), [(BATCH, 5), (SORTED, 3)], ids=["batch", "arrivals"])
 def test_only_a_batch_has_no_limit(query, counted, monkeypatch):
     """A batch keeps all its windows open, so the default limit of a live run would cut off its end."""
-    monkeypatch.setattr("flocktime.stream.run.MAX_OPEN", 3)
+    monkeypatch.setattr("flocktime.stream._run.MAX_OPEN", 3)
     by_shop = query.windowed.stream.window(fs.Tumbling(60), by="shop").agg(cents=fs.sum("cents"))
     sales = [{"at": 1, "shop": shop, "cents": 1} for shop in range(5)]
     assert len(read(by_shop, sales, [])) == len(read(by_shop, sales, [], is_async=True)) == counted

@@ -23,7 +23,7 @@ class Race(NamedTuple):
 
 RACES = {
     "batches reads closed last": Race(
-        file="events/buffer.py",
+        file="events/_buffer.py",
         right="if closed else",
         wrong="if self.closed else",
         topic="buffers",
@@ -31,7 +31,7 @@ RACES = {
         fault="an event follows the end",
     ),
     "a task sleeps without looking again": Race(
-        file="events/waiting.py",
+        file="events/_waiting.py",
         right="True\n                left = deadline.left()\n                if (done := attempt()) is not None or left",
         wrong="True\n                left = deadline.left()\n                if left",
         topic="buffers",
@@ -39,7 +39,7 @@ RACES = {
         fault="a consumer missed its wake-up",
     ),
     "a cancelled task keeps its wake-up": Race(
-        file="events/waiting.py",
+        file="events/_waiting.py",
         right="False\n    woken = True",
         wrong="False\n    woken = False",
         topic="buffers",
@@ -71,7 +71,7 @@ RACES = {
         fault="an earlier record is not written",
     ),
     "the feed registers without its lock": Race(
-        file="web/feed.py",
+        file="web/_feed.py",
         right="                waiters = self._waiters_in(loop)",
         wrong="        waiters = None if found else self._waiters_in(loop)",
         topic="web_feeds",

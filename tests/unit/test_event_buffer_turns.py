@@ -8,7 +8,7 @@ from typing import Any
 import pytest
 
 from flocktime import EventBuffer
-from flocktime.events import buffer as events_buffer
+from flocktime.events import _buffer as events_buffer
 from tests.buffers import Running, Watched
 
 pytestmark = pytest.mark.processes

@@ -10,7 +10,7 @@ import pytest
 
 from flocktime import FlockError, HeaderError, InvalidKey, InvalidTimestamp, Timestamp
 from flocktime.flock import Flock, new_key
-from flocktime.flock.arguments import anchor_ns
+from flocktime.flock._arguments import anchor_ns
 from flocktime.testing import ManualSource
 from tests.stamps import NOW_US
 

@@ -13,7 +13,7 @@ import pytest
 
 from flocktime import DriftError, EpochError, FlockError, HeaderError, InvalidKey, Timestamp
 from flocktime.flock import Flock, FlockStatus, new_key
-from flocktime.flock.problems import problems
+from flocktime.flock._problems import problems
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.unit.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together

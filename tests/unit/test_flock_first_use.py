@@ -43,7 +43,7 @@ FIRST_USES = {
 @pytest.fixture
 def ahead(monkeypatch):
     """Yield a function that starts a member an hour ahead, and a healthy flock. A busy machine gets more time."""
-    monkeypatch.setattr("flocktime.flock.flock.OFFSETS_S", TIMEOUT_S)
+    monkeypatch.setattr("flocktime.flock._flock.OFFSETS_S", TIMEOUT_S)
     monkeypatch.setattr(_first_use, "_AHEAD_S", TIMEOUT_S)
     with flocks(3) as members:
         together(members)

@@ -8,7 +8,7 @@ import pytest
 
 from flocktime import NotReady
 from flocktime.flock import Flock
-from flocktime.flock.problems import problems
+from flocktime.flock._problems import problems
 from tests.unit.flocks import ROUND_S, flocks, introduce, status_with, together
 from tests.waiting import until
 

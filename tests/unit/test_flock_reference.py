@@ -18,7 +18,7 @@ import pytest
 from flocktime import Clock, ClockError, DriftError, FlockError, Timestamp
 from flocktime.cli.main import main
 from flocktime.flock import Flock
-from flocktime.flock.problems import problems
+from flocktime.flock._problems import problems
 from flocktime.testing import SkewedSource
 from tests.unit.flocks import HOUR_S, KEY, ROUND_S, flocks, introduce, is_right, off_by, status_with, together
 from tests.waiting import until

@@ -96,7 +96,7 @@ def test_the_end_of_another_member(tmp_path: Path) -> None:
 
 def test_a_stale_list_of_peers(monkeypatch: pytest.MonkeyPatch) -> None:
     """A callable whose peers do not answer is called again long before ``resolve_every`` has passed."""
-    monkeypatch.setattr("flocktime.flock.threads._EMPTY_RETRY_S", ROUND_S)
+    monkeypatch.setattr("flocktime.flock._threads._EMPTY_RETRY_S", ROUND_S)
     answers = iter([[silent_peer(number) for number in range(4)]] * 2)
     with flocks(3) as others:
         addresses = [str(other.address) for other in others]

@@ -15,10 +15,10 @@ from flocktime.cli._shared.status_text import summary
 from flocktime.cli.main import main
 from flocktime.cli.node.output import TextOutput
 from flocktime.flock import Flock, FlockState, JointStep, ReferenceStatus
-from flocktime.flock.problems import LogSchedule, problems
+from flocktime.flock._problems import LogSchedule, problems
 from flocktime.testing import SkewedSource
-from flocktime.web.clocks import clock_rows
-from flocktime.web.verdict import judge
+from flocktime.web._clocks import clock_rows
+from flocktime.web._verdict import judge
 from tests.cli.statuses import ALONE, PEER
 from tests.unit.flocks import ROUND_S, introduce, status_with, together
 from tests.waiting import until

@@ -15,7 +15,7 @@ import time_machine
 from flocktime import Clock, EventBuffer, NotReady, WaitTimeout
 from flocktime.cli._shared.tcp import DeadlineReader
 from flocktime.events import BufferEmpty, BufferFull
-from flocktime.events.waiting import Deadline, take
+from flocktime.events._waiting import Deadline, take
 from flocktime.flock import Flock
 from flocktime.order import NotApplied, Progress, VersionVector
 from flocktime.testing import ManualSource

@@ -10,7 +10,7 @@ import pytest
 
 from flocktime import InvalidTimestamp
 from flocktime.web import EventFeed
-from flocktime.web import feed as module
+from flocktime.web import _feed as module
 from tests.stamps import NOW_US, stamp
 from tests.web.readers import MESSAGE, Entry, numbered, parsed, values
 

@@ -15,7 +15,7 @@ import flocktime.stream as fs
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import in_order
 from flocktime.web import EventFeed
-from flocktime.web import feed as module
+from flocktime.web import _feed as module
 from tests.stamps import NOW_US, stamp
 from tests.web.readers import Entry, numbered, parsed, read, values
 

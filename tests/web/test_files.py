@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import pytest
 
-from flocktime.web.files import refusal, static_file
+from flocktime.web._files import refusal, static_file
 
 
 def test_files_have_their_types() -> None:

@@ -10,8 +10,8 @@ import pytest
 
 from flocktime import Clock
 from flocktime.flock import Flock, FlockStatus, ReferenceStatus
-from flocktime.web import history as module
-from flocktime.web.history import History
+from flocktime.web import _history as module
+from flocktime.web._history import History
 from tests.cli.statuses import ALONE, FULL, PEER
 
 HOUR_US = 3.6e9

@@ -68,7 +68,7 @@ def test_javascript() -> None:
 
 def test_a_feed_for_each_user(monkeypatch: pytest.MonkeyPatch) -> None:
     """The guide's service requires a login, and sends each user only that user's orders."""
-    monkeypatch.setattr("flocktime.web.feed.RESPONSE_S", 0)
+    monkeypatch.setattr("flocktime.web._feed.RESPONSE_S", 0)
     ann, bob = ({"Cookie": f"session={user}-secret"} for user in ("ann", "bob"))
     with served(service()) as server, httpx.Client(base_url=server.url, trust_env=False, timeout=PATIENCE_S) as client:
         assert client.get("/events").status_code == 401

@@ -20,8 +20,8 @@ from starlette.datastructures import MutableHeaders
 
 from flocktime import Clock, EventBuffer, Flock
 from flocktime.web import EventFeed, LivePage
-from flocktime.web import feed as module
-from flocktime.web.files import static_file
+from flocktime.web import _feed as module
+from flocktime.web._files import static_file
 from tests.servers import PATIENCE_S, Server, served
 from tests.waiting import until
 from tests.web.readers import Entry, parsed

@@ -28,7 +28,7 @@ pytestmark = [pytest.mark.processes, needs_compiled_backend]
 
 @pytest.fixture(autouse=True)
 def _quick_samples_and_a_long_timeout(monkeypatch):
-    monkeypatch.setattr("flocktime.web.history._EVERY_S", ROUND_S)
+    monkeypatch.setattr("flocktime.web._history._EVERY_S", ROUND_S)
     monkeypatch.setattr("flocktime.cli.node.server.TIMEOUT_S", TIMEOUT_S)
 
 

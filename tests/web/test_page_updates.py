@@ -89,7 +89,7 @@ def behind_nginx(port, folder) -> Iterator[str]:
 @pytest.mark.parametrize("later", [0, 22])
 def test_a_gap_across_a_restart_stays_visible(page, monkeypatch, later):
     """An event is lost in a restart. The page says so whether the feed stays empty or fills the table, also with a filter."""
-    monkeypatch.setattr("flocktime.web.feed.RESPONSE_S", 0.1)
+    monkeypatch.setattr("flocktime.web._feed.RESPONSE_S", 0.1)
     port, old = reserved_port(), Service("first")
     with served(old.app, port) as server:
         page.goto(server.url)
@@ -144,8 +144,8 @@ def test_a_refused_feed_is_tried_again(page):
 @pytest.mark.skipif(NGINX is None, reason="needs nginx")
 def test_behind_a_reverse_proxy(page, monkeypatch, tmp_path):
     """Nginx passes each event on before the response ends. After its status 502 in a restart, the page reports the gap."""
-    monkeypatch.setattr("flocktime.web.feed.RESPONSE_S", 10 * LIMIT_S)
-    monkeypatch.setattr("flocktime.web.feed.SILENCE_S", 5)  # Frequent heartbeats would fill a buffer of the proxy.
+    monkeypatch.setattr("flocktime.web._feed.RESPONSE_S", 10 * LIMIT_S)
+    monkeypatch.setattr("flocktime.web._feed.SILENCE_S", 5)  # Frequent heartbeats would fill a buffer of the proxy.
     port, old = reserved_port(), Service("first")
     with behind_nginx(port, tmp_path) as url:
         with served(old.app, port):

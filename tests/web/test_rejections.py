@@ -8,9 +8,9 @@ import pytest
 
 from flocktime import Clock, DriftError
 from flocktime.testing import SkewedSource
+from flocktime.web._clocks import clock_rows
 from flocktime.web._rejections import Rejections
-from flocktime.web.clocks import clock_rows
-from flocktime.web.verdict import judge
+from flocktime.web._verdict import judge
 from tests.web.verdicts import GOOD, TOGETHER
 
 PAYMENTS, STOCK, STRAY = 1, 2, 3

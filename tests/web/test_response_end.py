@@ -13,7 +13,7 @@ import uvicorn
 
 from flocktime import Clock, Timestamp
 from flocktime.web import EventFeed, LivePage
-from flocktime.web import feed as module
+from flocktime.web import _feed as module
 from flocktime.web._positions import START, watermark_id
 
 PAST = Timestamp(1_000_000).to_hex()

@@ -8,8 +8,8 @@ from typing import Any
 import pytest
 
 from flocktime.flock import ReferenceStatus
-from flocktime.web.clocks import clock_rows, duration
-from flocktime.web.verdict import Verdict
+from flocktime.web._clocks import clock_rows, duration
+from flocktime.web._verdict import Verdict
 from tests.cli.statuses import ALONE
 from tests.web.verdicts import GOOD, RUNBOOK, TOGETHER, verdict
 

@@ -6,8 +6,8 @@ from dataclasses import replace
 from typing import Any
 
 from flocktime.flock import FlockStatus, PeerStatus
-from flocktime.web.clocks import clock_rows
-from flocktime.web.verdict import Verdict, judge
+from flocktime.web._clocks import clock_rows
+from flocktime.web._verdict import Verdict, judge
 from tests.cli.statuses import ALONE, PEER
 
 GOOD = replace(PEER, name="mail:1", offset_us=2.0, error_us=5.0, verdict="good")

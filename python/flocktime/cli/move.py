@@ -14,8 +14,8 @@ from flocktime._backend import require_compiled_backend
 from flocktime.cli._shared.console import CommandError, number
 from flocktime.cli.node.files import keys_from_environment, read_keys, read_peers
 from flocktime.flock import Flock, FlockStatus, JointStep
+from flocktime.flock._problems import distance_text, problems, span, split_text
 from flocktime.flock._split import find_split
-from flocktime.flock.problems import distance_text, problems, span, split_text
 
 DESCRIPTION = """\
 Step a running flock to its reference, which is UTC according to the anchors, or else the time of most OS clocks. All members

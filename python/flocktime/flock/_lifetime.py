@@ -13,9 +13,9 @@ from collections.abc import Callable, Iterable
 from flocktime._backend import Clock, FlockMember
 from flocktime._common.errors import clean
 from flocktime.flock._listening import are_in_conflict
-from flocktime.flock.problems import ProblemLog
+from flocktime.flock._problems import ProblemLog
+from flocktime.flock._threads import PeerLookup, StateCallbacks
 from flocktime.flock.status import FlockStatus, StateChange, read_status
-from flocktime.flock.threads import PeerLookup, StateCallbacks
 
 #: Threads and the garbage collector change this set without a lock, so iterate over a copy.
 _running: set[RunningMember] = set()

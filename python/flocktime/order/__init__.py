@@ -5,12 +5,12 @@
 """
 
 from flocktime.order._causal.buffer import CausalBuffer, CausalBufferFull, CausalBufferStats
+from flocktime.order._feeds import FeedFailed
+from flocktime.order._in_order import in_order
+from flocktime.order._in_order_async import in_order_async
+from flocktime.order._progress import NotApplied, Progress
 from flocktime.order.delivery import Delivery
-from flocktime.order.feeds import FeedFailed
-from flocktime.order.in_order import in_order
-from flocktime.order.in_order_async import in_order_async
 from flocktime.order.merge import Ordered, Watermark
-from flocktime.order.progress import NotApplied, Progress
 from flocktime.order.version_vector import InvalidVersionVector, VersionVector
 
 __all__ = [

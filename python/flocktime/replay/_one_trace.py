@@ -8,12 +8,12 @@ from base64 import b64encode
 from contextlib import suppress
 from typing import Any, Final
 
+from flocktime.replay._formats.json_documents import _refusing_deep_nesting, documents, valid_escapes
+from flocktime.replay._formats.json_spans import WITHOUT_SPANS
+from flocktime.replay._formats.span_fields import SpanReader, is_span
+from flocktime.replay._formats.text import encoding
+from flocktime.replay._recording import LogError
 from flocktime.replay._viewers import VIEWERS, for_viewer
-from flocktime.replay.formats.json_documents import _refusing_deep_nesting, documents, valid_escapes
-from flocktime.replay.formats.json_spans import WITHOUT_SPANS
-from flocktime.replay.formats.span_fields import SpanReader, is_span
-from flocktime.replay.formats.text import encoding
-from flocktime.replay.recording import LogError
 
 #: Detects JSON Lines: the first line ends with a closing bracket, and the next non-blank line starts with an opening bracket.
 _LINES: Final = re.compile(r"[^\n]*[}\]]\s*\n\s*[{\[]")

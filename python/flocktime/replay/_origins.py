@@ -7,8 +7,8 @@ from collections import Counter, defaultdict
 from collections.abc import Iterable, Mapping
 from typing import Final, NamedTuple
 
+from flocktime.replay._recording import MAX_PROCESSES, LogError
 from flocktime.replay._skew.evidence import Evidence
-from flocktime.replay.recording import MAX_PROCESSES, LogError
 
 _LOOPBACK: Final = re.compile(r"localhost\b|127\.|::1$|0\.0\.0\.0$")
 

@@ -13,9 +13,9 @@ from pathlib import Path
 from typing import Final
 
 from flocktime._backend import BACKEND
-from flocktime.replay.formats._otlp_lines import Unsuited, is_small
-from flocktime.replay.formats.text import FilePath, files_of
-from flocktime.replay.recording import Limits
+from flocktime.replay._formats._otlp_lines import Unsuited, is_small
+from flocktime.replay._formats.text import FilePath, files_of
+from flocktime.replay._recording import Limits
 
 #: The fast path is worthwhile if the files total at least this many bytes on disk, or are large after decompression (see
 #: ``is_long``). For other inputs, either reader is fast enough.

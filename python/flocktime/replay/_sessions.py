@@ -11,7 +11,7 @@ from collections.abc import Container, Iterable
 from typing import Protocol
 
 from flocktime.replay._origins import Origin
-from flocktime.replay.recording import MAX_PROCESSES
+from flocktime.replay._recording import MAX_PROCESSES
 
 
 class _Span(Protocol):

@@ -14,17 +14,17 @@ from operator import add
 from typing import Final, NamedTuple
 
 from flocktime._backend import read_edges
+from flocktime.replay._formats import joined
+from flocktime.replay._formats._otlp_lines import DIVIDED, Lines, Unsuited
+from flocktime.replay._formats.span_fields import _SESSION
+from flocktime.replay._formats.text import FilePath, OnRead, files_of, name_of
 from flocktime.replay._origins import Origin, assign_clocks, process_names
+from flocktime.replay._recording import EdgeKind
 from flocktime.replay._sessions import Sessions, origin_among
 from flocktime.replay._skew.evidence import Evidence, Sampled
 from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.suspects import Diagnosis, Differences, Pair, diagnose_pairs
-from flocktime.replay.formats import joined
-from flocktime.replay.formats._otlp_lines import DIVIDED, Lines, Unsuited
-from flocktime.replay.formats.span_fields import _SESSION
-from flocktime.replay.formats.text import FilePath, OnRead, files_of, name_of
-from flocktime.replay.recording import EdgeKind
-from flocktime.replay.spans import Note, Span, record_with_counts
+from flocktime.replay._spans import Note, Span, record_with_counts
 
 _UNITS_US: Final = (0, 1, 1_000, 1_000_000)
 #: The edge kinds, indexed by the numbers that the compiled backend uses for them.

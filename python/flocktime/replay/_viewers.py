@@ -8,8 +8,8 @@ from __future__ import annotations
 
 from typing import Any, Final
 
-from flocktime.replay.formats.span_fields import Fields, read_id
-from flocktime.replay.recording import LogError
+from flocktime.replay._formats.span_fields import Fields, read_id
+from flocktime.replay._recording import LogError
 
 #: What each viewer calls the list of resources, the list of scopes, and a scope.
 _NAMES: Final = {

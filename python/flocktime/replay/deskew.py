@@ -43,24 +43,24 @@ from typing import Any, Final
 from flocktime._backend import write_moved
 from flocktime._text.quoting import printable
 from flocktime.replay._deskew_report import report_of
+from flocktime.replay._formats import read_spans
+from flocktime.replay._formats._moving import move
+from flocktime.replay._formats._otlp_lines import PIECE, Lines, needs_joining
+from flocktime.replay._formats.json_documents import _refusing_deep_nesting, added_by_escapes, documents, valid_escapes
+from flocktime.replay._formats.json_spans import Place, places
+from flocktime.replay._formats.span_fields import Fields, SpanReader, restore_ends
+from flocktime.replay._formats.text import FilePath, OnRead, contents, encoding, files_of
 from flocktime.replay._one_trace import OneTrace
 from flocktime.replay._origins import Origin
 from flocktime.replay._reading import read_traces
+from flocktime.replay._recording import Limits, LogError
 from flocktime.replay._sessions import origin_among
 from flocktime.replay._skew.decision import decide
 from flocktime.replay._skew.evidence import Evidence
 from flocktime.replay._skew.messages import Messages
 from flocktime.replay._skew.offsets import Offsets
+from flocktime.replay._spans import Span, _named_processes, record
 from flocktime.replay._summary import summary_of
-from flocktime.replay.formats import read_spans
-from flocktime.replay.formats._moving import move
-from flocktime.replay.formats._otlp_lines import PIECE, Lines, needs_joining
-from flocktime.replay.formats.json_documents import _refusing_deep_nesting, added_by_escapes, documents, valid_escapes
-from flocktime.replay.formats.json_spans import Place, places
-from flocktime.replay.formats.span_fields import Fields, SpanReader, restore_ends
-from flocktime.replay.formats.text import FilePath, OnRead, contents, encoding, files_of
-from flocktime.replay.recording import Limits, LogError
-from flocktime.replay.spans import Span, _named_processes, record
 
 __all__ = ["Correction", "OneTrace", "Output", "find_correction"]
 
@@ -268,7 +268,7 @@ def find_correction(
     ...     correction.write("trace.json", file.write)
     >>> find_correction(["missing.json"])
     Traceback (most recent call last):
-    flocktime.replay.recording.LogError: missing.json: No such file or directory
+    flocktime.replay._recording.LogError: missing.json: No such file or directory
     """
 
     def fast_path() -> Correction:

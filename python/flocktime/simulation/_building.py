@@ -5,8 +5,8 @@ from __future__ import annotations
 from collections.abc import Mapping
 from typing import Any
 
-from flocktime.simulation.limits import EVERYWHERE
-from flocktime.simulation.scenario import Limit, Scenario
+from flocktime.simulation._limits import EVERYWHERE
+from flocktime.simulation._scenario import Limit, Scenario
 
 
 def scenario(

@@ -10,9 +10,9 @@ from collections.abc import Iterator
 from typing import Any, Final
 
 from flocktime.simulation._building import scenario
-from flocktime.simulation.limits import SAFETY, SKEW, count, number, settled_after, skew, utc_error_ms
+from flocktime.simulation._limits import SAFETY, SKEW, count, number, settled_after, skew, utc_error_ms
+from flocktime.simulation._scenario import Limit, Run, Scenario
 from flocktime.simulation.outcome import Sample
-from flocktime.simulation.scenario import Limit, Run, Scenario
 
 _HOUR_S: Final = 3600
 _ORDINARY: Final = {"kept_right": True, "ntp_sd_ms": 2, "poll_sd_ms": 1, "rate_mean_ppm": 35, "rate_sd_ppm": 10}

@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import TYPE_CHECKING
 
-from flocktime.events.waiting import wake_task
+from flocktime.events._waiting import wake_task
 
 if TYPE_CHECKING:
     import asyncio

@@ -259,7 +259,7 @@ impl PyFlockMember {
     }
 }
 
-/// Builds the keyring. `flocktime.flock.keys` has already validated the keys.
+/// Builds the keyring. `flocktime.flock._keys` has already validated the keys.
 fn keyring(keys: &[(u16, Vec<u8>)]) -> PyResult<Keyring> {
     Keyring::new(keys).ok_or_else(|| PyValueError::new_err("invalid keys"))
 }

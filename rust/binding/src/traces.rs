@@ -1,4 +1,4 @@
-//! Reads and writes traces in OTLP lines for Python. Unusual input is passed back to `flocktime.replay.formats._otlp_lines`.
+//! Reads and writes traces in OTLP lines for Python. Unusual input is passed back to `flocktime.replay._formats._otlp_lines`.
 
 use std::collections::{BTreeSet, HashMap};
 use std::mem::take;

@@ -13,11 +13,11 @@ from contextlib import suppress
 from decimal import Decimal
 
 import flocktime.stream as fs
-from flocktime.stream.columns import number
+from flocktime.stream._columns import number
 from flocktime.stream.times import Microseconds, Numbers, WrongTime
 from tests.fuzz.targets._queries import START_MS, queries_of, record
 
-PARSERS = ["stream/columns.py", "stream/times.py", "_text/iso_times.py"]
+PARSERS = ["stream/_columns.py", "stream/times.py", "_text/iso_times.py"]
 MAX_LENGTH = 6000
 IS_JSON = True
 

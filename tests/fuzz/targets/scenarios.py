@@ -5,10 +5,11 @@ A valid scenario may take days, so this target skips those with many members, se
 
 import json
 
-from flocktime.simulation import CATALOGUE, running
+from flocktime.simulation import CATALOGUE
+from flocktime.simulation import _running as running
 from tests.fuzz.targets import _commands
 
-PARSERS = ["simulation/running.py", "simulation/outcome.py", "cli/sim/command.py"]
+PARSERS = ["simulation/_running.py", "simulation/outcome.py", "cli/sim/command.py"]
 MAX_LENGTH = 9_000
 IS_JSON = True
 

@@ -7,13 +7,13 @@ import gzip
 import json
 
 from flocktime.replay import LogError, _reading, read_log
+from flocktime.replay._formats import _otlp_lines
 from flocktime.replay._summary import summary_of
-from flocktime.replay.formats import _otlp_lines
 from tests.fuzz.targets import _commands
 from tests.replay import formats as samples
 from tests.replay.otlp import TRACE, otlp
 
-PARSERS = ["replay/formats/[!_]*.py", "replay/formats/_[movp]*.py", "replay/_one_trace.py", "replay/deskew.py"]
+PARSERS = ["replay/_formats/[!_]*.py", "replay/_formats/_[movp]*.py", "replay/_one_trace.py", "replay/deskew.py"]
 MAX_LENGTH = 9_000
 IS_JSON = True
 

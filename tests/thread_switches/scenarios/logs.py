@@ -22,7 +22,7 @@ def scenarios():
 class Logs(World):
     """With ``format``, each message is its timestamp. With ``small``, the buffer holds one record."""
 
-    files = ("integrations/logging/_handlers", "integrations/logging/_drafts", "events/waiting")
+    files = ("integrations/logging/_handlers", "integrations/logging/_drafts", "events/_waiting")
 
     def __init__(self, run, setting):
         super().__init__(run, setting)

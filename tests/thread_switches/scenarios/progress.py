@@ -124,7 +124,7 @@ class Reads(Waits):
 class Recovery(World):
     """A read fails once. The next read blocks, and then succeeds with a position that is still too small."""
 
-    files = ("order/progress",)
+    files = ("order/_progress",)
     patience_s = PATIENT_S
 
     def __init__(self, run, setting):

@@ -18,12 +18,12 @@ def scenarios():
 class Feed(World):
     """A ``small`` feed keeps one event, so it may report a gap instead of delivering all events."""
 
-    files = ("web/feed", "web/_waiters", "events/waiting")
+    files = ("web/_feed", "web/_waiters", "events/_waiting")
 
     def __init__(self, run, setting):
         super().__init__(run, setting)
         # On a busy machine, the response could otherwise end early, or a heartbeat could hide a lost wake-up.
-        run.enter_context(patch.multiple("flocktime.web.feed", RESPONSE_S=LONG_S, SILENCE_S=LONG_S))
+        run.enter_context(patch.multiple("flocktime.web._feed", RESPONSE_S=LONG_S, SILENCE_S=LONG_S))
         self.feed = EventFeed(1 if "small" in setting else 8)
         self.clock = Clock()
         self.sent = []

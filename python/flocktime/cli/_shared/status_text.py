@@ -9,8 +9,8 @@ from typing import TYPE_CHECKING, Final, Literal
 from flocktime._common.errors import clean
 from flocktime.flock import FlockStatus, PeerStatus, Suspect
 from flocktime.flock._os_clocks import distant_os_clocks
+from flocktime.flock._problems import distance_text, problems, span, suspects_text
 from flocktime.flock._split import has_common_time
-from flocktime.flock.problems import distance_text, problems, span, suspects_text
 
 if TYPE_CHECKING:
     from rich.console import Console, ConsoleOptions, Group

@@ -10,8 +10,8 @@ import socket
 import time
 from typing import Any, Final, NamedTuple
 
-from flocktime.events.waiting import Deadline
-from flocktime.web.files import is_loopback
+from flocktime.events._waiting import Deadline
+from flocktime.web._files import is_loopback
 
 #: The URL of a node's live page, or of its status: a host, perhaps with a port.
 _PAGE: Final = re.compile(r"http://([^/?#]+?(:\d+)?)(?:/(?:status)?)?(?:[?#].*)?", re.IGNORECASE)

@@ -17,7 +17,7 @@ from flocktime._text.files import is_compressed
 from flocktime.cli._shared.console import progress_bar, whole, without_garbage_collection
 from flocktime.cli._shared.platforms import Files
 from flocktime.replay import Limits
-from flocktime.replay.formats.text import STDIN, Copy, OnRead, files_of
+from flocktime.replay._formats.text import STDIN, Copy, OnRead, files_of
 
 #: Nothing was compared, so nothing is known: this must not look like an all-clear.
 NOTHING_COMPARED: Final = 3

@@ -7,8 +7,8 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
+from flocktime.stream._columns import EXACT
 from flocktime.stream._table.cells import time_text
-from flocktime.stream.columns import EXACT
 from flocktime.stream.times import START, UNITS
 
 MILLISECOND: Final = 1000

@@ -21,7 +21,7 @@ from flocktime.cli.demo.running import Run
 from flocktime.cli.demo.skew import SAMPLE_S, middle, spread
 from flocktime.cli.demo.verdict import Order, failures, typical_skew_us
 from flocktime.replay import EdgeKind, Verdict
-from flocktime.web.clocks import duration
+from flocktime.web._clocks import duration
 
 EXAMPLE_TITLE: Final = "The events of one request, sorted in two ways"
 

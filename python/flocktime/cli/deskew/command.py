@@ -25,9 +25,9 @@ from flocktime.cli._shared.trace_options import (
     reading_progress,
 )
 from flocktime.replay import LogError
+from flocktime.replay._formats.text import OnRead, files_of
 from flocktime.replay._viewers import VIEWERS
 from flocktime.replay.deskew import Correction, OneTrace, Output, find_correction
-from flocktime.replay.formats.text import OnRead, files_of
 
 DESCRIPTION: Final = """\
 Correct clock skew in traces. Writes a copy of the input in which the spans from wrong clocks are moved and marked, and

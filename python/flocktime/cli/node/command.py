@@ -20,10 +20,10 @@ from flocktime.cli.node.loop import Events, Node, collect_warnings
 from flocktime.cli.node.output import JsonOutput, Output, TableOutput, TextOutput
 from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
+from flocktime.flock._arguments import listen_address
 from flocktime.flock._election import without_embedded_member
 from flocktime.flock._listening import is_loopback
 from flocktime.flock._page_files import warn_about_whitespace
-from flocktime.flock.arguments import listen_address
 
 DESCRIPTION = """\
 Run a flock member as a standalone process, until it receives SIGINT, SIGTERM or SIGHUP. Use a node to give a small flock

@@ -20,10 +20,10 @@ from flocktime.cli._shared.platforms import handling, stop_signals
 from flocktime.cli._shared.status_text import state_text
 from flocktime.cli.node.files import ReadFailed, WatchedFile
 from flocktime.cli.node.output import Output
-from flocktime.events.waiting import Deadline, take
+from flocktime.events._waiting import Deadline, take
 from flocktime.flock import Flock, StateChange
-from flocktime.flock.problems import replaced_text
-from flocktime.web.verdict import ENDED
+from flocktime.flock._problems import replaced_text
+from flocktime.web._verdict import ENDED
 
 _INTERVAL_S: Final = 1.0
 #: A new epoch needs a quorum. The node reports that it waits after so many seconds, and then once a minute.

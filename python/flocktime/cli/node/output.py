@@ -18,7 +18,7 @@ from flocktime._common.errors import clean
 from flocktime.cli._shared.platforms import reader_has_gone
 from flocktime.cli._shared.status_text import offset_text, ppm, state_text, status_table
 from flocktime.flock import Flock, FlockStatus, StateChange
-from flocktime.flock.problems import ADVICE, problems, suspects_text
+from flocktime.flock._problems import ADVICE, problems, suspects_text
 
 if TYPE_CHECKING:
     from rich.console import Console

@@ -14,11 +14,11 @@ from socketserver import TCPServer, ThreadingMixIn
 from typing import Any, Final
 
 from flocktime.cli._shared.tcp import Address, DeadlineReader, DeadlineWriter
-from flocktime.events.waiting import Deadline
+from flocktime.events._waiting import Deadline
 from flocktime.flock import Flock
-from flocktime.flock.metrics import as_text
-from flocktime.web.files import Response, refusal, refuse, static_file
-from flocktime.web.history import History
+from flocktime.flock._metrics import as_text
+from flocktime.web._files import Response, refusal, refuse, static_file
+from flocktime.web._history import History
 
 #: The time for a whole request and its response.
 TIMEOUT_S: Final = 2.0

@@ -16,11 +16,11 @@ from flocktime.cli._shared.platforms import Files
 from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits
 from flocktime.cli.replay.report import Outcome, as_json, show, write_merged
 from flocktime.replay import Limits, LogError, ReplayResult, read_logs
+from flocktime.replay._formats._otlp_lines import Unsuited
+from flocktime.replay._formats.shiviz import compile_pattern
+from flocktime.replay._formats.text import PIECE, FilePath, contents, files_of, name_of
 from flocktime.replay._reading import is_long, read_traces
 from flocktime.replay._summary import summarise
-from flocktime.replay.formats._otlp_lines import Unsuited
-from flocktime.replay.formats.shiviz import compile_pattern
-from flocktime.replay.formats.text import PIECE, FilePath, contents, files_of, name_of
 
 DESCRIPTION: Final = """\
 Find a wrong clock in recorded traces. Reports which process has clock skew, and how many effects sort before their causes,

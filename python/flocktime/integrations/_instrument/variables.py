@@ -12,7 +12,7 @@ from typing import Final
 
 from flocktime._common.errors import InvalidKey
 from flocktime._common.log import logger
-from flocktime.flock.keys import checked_keys, hide_secrets, split_keys
+from flocktime.flock._keys import checked_keys, hide_secrets, split_keys
 
 _DEFAULT_PORT: Final = 7700
 _DEFAULT_WAIT_S: Final = 10.0

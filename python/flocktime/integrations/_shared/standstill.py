@@ -10,7 +10,7 @@ from flocktime import Clock, ClockError
 from flocktime._common.errors import clean
 from flocktime._common.steady import monotonic_ns
 from flocktime.integrations._shared import notices
-from flocktime.integrations.refusals import PERIOD_S
+from flocktime.integrations._shared.refusals import PERIOD_S
 
 #: Reading the lead costs as much as a header, so it is read only so often.
 _CHECK_EVERY_NS: Final = 1_000_000_000

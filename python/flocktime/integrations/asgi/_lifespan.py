@@ -74,7 +74,7 @@ async def _call_in_thread(function: Callable[[], None]) -> None:
     # These imports are slow, and a service without a ``Writer`` never needs them.
     import asyncio
 
-    from flocktime.flock.threads import run_in_own_thread
+    from flocktime.flock._threads import run_in_own_thread
 
     try:
         asyncio.get_running_loop()

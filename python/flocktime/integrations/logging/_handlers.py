@@ -21,7 +21,7 @@ from flocktime._common.celery_exit import call_at_celery_exit
 from flocktime._common.log import is_due
 from flocktime._common.steady import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
-from flocktime.events.waiting import Deadline, Waker, wait
+from flocktime.events._waiting import Deadline, Waker, wait
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations._shared.notices import report
 from flocktime.integrations.logging._drafts import Draft, formatted

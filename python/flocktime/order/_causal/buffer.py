@@ -26,8 +26,8 @@ from flocktime.order._causal.held import Held, Waits
 from flocktime.order._causal.overdue import WARN_AFTER_S, HoldPolicy, OverduePolicy
 from flocktime.order._causal.redelivery import check_lane, check_late, end_replay, was_handled
 from flocktime.order._causal.snapshot import Snapshot
+from flocktime.order._progress import BufferProgress, Progress
 from flocktime.order.delivery import NOTHING, Delivery, Log
-from flocktime.order.progress import BufferProgress, Progress
 from flocktime.order.version_vector import (
     MAX_NAME,
     MAX_POSITION,

@@ -11,7 +11,7 @@ to three times:
 - ``request_ns`` is the recorded time of receipt minus ``cause_ns``. The time of receipt is normally the start of the child.
 - ``response_ns`` is the end of the parent minus the end of the child.
 
-An edge has a ``response_ns`` only if a client span seems to have waited for a single server span. See ``spans.py`` for the exact
+An edge has a ``response_ns`` only if a client span seems to have waited for a single server span. See ``_spans.py`` for the exact
 rule. If ``request_ns + response_ns < 0``, the edge is kept without its ``response_ns``. In that case the server span lasted
 longer than the client span. So regardless of clock skew, the server either did not answer in time or closed its span late.
 

@@ -13,11 +13,11 @@ from collections.abc import Iterable
 from dataclasses import dataclass, field, replace
 from typing import NamedTuple
 
+from flocktime.replay._recording import EdgeKind, Recording
 from flocktime.replay._skew.clocks import clocks_of
 from flocktime.replay._skew.evidence import Evidence, Process
 from flocktime.replay._skew.fits import FOREVER, Segment
 from flocktime.replay._skew.offsets import milliseconds, solve
-from flocktime.replay.recording import EdgeKind, Recording
 
 
 class Pair(NamedTuple):

@@ -10,10 +10,10 @@ from collections.abc import Iterable, Sequence
 from typing import Final, NamedTuple
 
 from flocktime._backend import read_calls
-from flocktime.replay.formats._otlp_lines import DIVIDED, Lines
-from flocktime.replay.formats.span_fields import NUMBERED_KINDS, TRAITS_OF_CLIENTS
-from flocktime.replay.formats.text import FilePath, OnRead
-from flocktime.replay.spans import Span, SpanKey, distinct_reports
+from flocktime.replay._formats._otlp_lines import DIVIDED, Lines
+from flocktime.replay._formats.span_fields import NUMBERED_KINDS, TRAITS_OF_CLIENTS
+from flocktime.replay._formats.text import FilePath, OnRead
+from flocktime.replay._spans import Span, SpanKey, distinct_reports
 
 UNNAMED: Final = "(unnamed)"
 _NO_NAMESPACE: Final = "(none)"

@@ -7,12 +7,12 @@ from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Final, NamedTuple
 
+from flocktime.replay._formats import read_spans
+from flocktime.replay._formats.text import FilePath, OnRead, files_of
 from flocktime.replay._reading import read_traces
+from flocktime.replay._recording import Limits, LogError
 from flocktime.replay._tail.calls import Call, ServiceNames, calls_by_request, calls_in_lines
 from flocktime.replay._tail.cost import Caller, Costs, Service, costs, quantile
-from flocktime.replay.formats import read_spans
-from flocktime.replay.formats.text import FilePath, OnRead, files_of
-from flocktime.replay.recording import Limits, LogError
 
 #: A row is marked "hidden" if its slow calls hardly delay the caller, because the caller is waiting for other services anyway.
 #: The mark applies if ``Service.cost_us`` is less than this fraction of ``Service.cost_alone_us``.

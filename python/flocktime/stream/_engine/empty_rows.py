@@ -6,7 +6,7 @@ from collections.abc import Collection, Mapping
 from typing import Any
 
 from flocktime._common.interrupts import raise_interrupt
-from flocktime.stream.columns import plain
+from flocktime.stream._columns import plain
 
 
 def is_empty_row(record: Any) -> bool:

@@ -11,7 +11,7 @@ from typing import TYPE_CHECKING, Any, Final
 from flocktime._common.errors import ClockError
 from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
-from flocktime.events.buffer import clocks_of_buffers
+from flocktime.events._buffer import clocks_of_buffers
 
 if TYPE_CHECKING:
     from flocktime._backend import Clock

@@ -6,7 +6,7 @@ import math
 from decimal import Context, Decimal
 from typing import Any, Final
 
-from flocktime.stream.columns import EXACT
+from flocktime.stream._columns import EXACT
 
 #: The context in which a mean is divided. Its precision is twice that of a float.
 _DIVISION: Final = Context(prec=34)

@@ -12,7 +12,7 @@ from decimal import InvalidOperation
 from typing import Any, Final
 
 from flocktime._common.interrupts import raise_interrupt
-from flocktime.stream.columns import plain
+from flocktime.stream._columns import plain
 
 ROWS: Final = (tuple, list)
 

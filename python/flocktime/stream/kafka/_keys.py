@@ -14,8 +14,8 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple, cast
 
 from flocktime._common.interrupts import raise_interrupt
+from flocktime.stream._columns import short_key
 from flocktime.stream._stopping import Flag, Stopped
-from flocktime.stream.columns import short_key
 from flocktime.stream.folds import collect
 from flocktime.stream.kafka._marks import Marks
 from flocktime.stream.kafka._plan import Plan

@@ -6,13 +6,13 @@ because their code cannot be compared reliably.
 
 from __future__ import annotations
 
+from flocktime.stream._columns import KeyColumns
 from flocktime.stream._definition import WindowedDefinition
 from flocktime.stream._saving.format import InvalidState
 from flocktime.stream._table.outline import Outline
 from flocktime.stream._table.progress import Progress
 from flocktime.stream._table.store import CHANGED_QUERY
 from flocktime.stream._table.survey import Survey
-from flocktime.stream.columns import KeyColumns
 
 
 class SameQuery:

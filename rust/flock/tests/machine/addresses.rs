@@ -8,7 +8,7 @@ use flocktime_flock::correction::State;
 use crate::cluster::{HOUR, MILLISECOND, TestCluster, address, scattered};
 
 const GATEWAY: usize = 999;
-/// After so many rounds, `problems.py` warns about an address.
+/// After so many rounds, `_problems.py` warns about an address.
 const WARNING_ROUNDS: u64 = 120;
 
 fn list(cluster: &mut TestCluster, places: Range<usize>) {

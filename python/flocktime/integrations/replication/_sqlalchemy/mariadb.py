@@ -15,7 +15,7 @@ import sqlalchemy as sa
 from sqlalchemy.dialects.mysql.base import MySQLDialect
 from sqlalchemy.sql.util import find_tables
 
-from flocktime.integrations.refusals import RefusalLog
+from flocktime.integrations._shared.refusals import RefusalLog
 from flocktime.integrations.replication._sqlalchemy.table import SYNC_TABLE
 
 _SETTING: Final = "innodb_snapshot_isolation"

@@ -15,10 +15,9 @@ from itertools import chain
 from typing import Any, ClassVar, Final, NamedTuple
 
 from flocktime._text.files import encoding_of
-from flocktime.replay._origins import Origin
-from flocktime.replay.formats.json_documents import InvalidJson, documents
-from flocktime.replay.formats.json_spans import Documents
-from flocktime.replay.formats.span_fields import (
+from flocktime.replay._formats.json_documents import InvalidJson, documents
+from flocktime.replay._formats.json_spans import Documents
+from flocktime.replay._formats.span_fields import (
     _SESSION,
     NAME_PREFIXES,
     NUMBERED_KINDS,
@@ -26,9 +25,10 @@ from flocktime.replay.formats.span_fields import (
     SpanReader,
     without_unused_tags,
 )
-from flocktime.replay.formats.text import FilePath, OnRead, Text, contents, name_of
-from flocktime.replay.recording import Limits, LogError
-from flocktime.replay.spans import Span
+from flocktime.replay._formats.text import FilePath, OnRead, Text, contents, name_of
+from flocktime.replay._origins import Origin
+from flocktime.replay._recording import Limits, LogError
+from flocktime.replay._spans import Span
 
 #: Bytes that are read at once.
 PIECE: Final = 1 << 19

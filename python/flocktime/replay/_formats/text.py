@@ -13,7 +13,7 @@ from pathlib import Path
 from typing import Final
 
 from flocktime._text.files import CannotDecompress, CutOff, encoding_of, unpacked
-from flocktime.replay.recording import Ignored, Limits, LogError
+from flocktime.replay._recording import Ignored, Limits, LogError
 
 type FilePath = str | os.PathLike[str]
 type OnRead = Callable[[int], object]

@@ -12,12 +12,12 @@ from collections.abc import Iterable, Iterator, Sequence
 from itertools import pairwise
 from typing import Final
 
-from flocktime.replay import spans
-from flocktime.replay.formats import _vector_clocks, json_spans, shiviz, unsupported
-from flocktime.replay.formats._vector_clocks import Entry
-from flocktime.replay.formats.text import FilePath, OnRead, Text, files_of, name_of
-from flocktime.replay.recording import Contents, Limits, LogError, Recording
-from flocktime.replay.spans import Span, distinct_reports
+from flocktime.replay import _spans as spans
+from flocktime.replay._formats import _vector_clocks, json_spans, shiviz, unsupported
+from flocktime.replay._formats._vector_clocks import Entry
+from flocktime.replay._formats.text import FilePath, OnRead, Text, files_of, name_of
+from flocktime.replay._recording import Contents, Limits, LogError, Recording
+from flocktime.replay._spans import Span, distinct_reports
 
 type Source = str | os.PathLike[str] | Iterable[str]
 type File = Contents[Span] | Contents[Entry]

@@ -16,9 +16,9 @@ from dataclasses import dataclass
 
 from flocktime._text.quoting import quoted
 from flocktime._text.wall_times import WrittenTime, anchor_us, in_one_order, without_false_offsets
-from flocktime.replay.formats._packed_clocks import PackedClocks
-from flocktime.replay.judgement import resolution_us
-from flocktime.replay.recording import MAX_PROCESSES, Edge, EdgeKind, Event, Ignored, LogError, Recording
+from flocktime.replay._formats._packed_clocks import PackedClocks
+from flocktime.replay._judgement import resolution_us
+from flocktime.replay._recording import MAX_PROCESSES, Edge, EdgeKind, Event, Ignored, LogError, Recording
 
 Histories = dict[str, list[int]]  # The indexes of each host's events, in the order in which they happened.
 

@@ -16,7 +16,7 @@ from flocktime._common.arguments import checked_str as check_str
 from flocktime._common.arguments import seconds, similar
 from flocktime._common.errors import short_repr
 from flocktime._common.log import logger
-from flocktime.flock.keys import hide_secrets
+from flocktime.flock._keys import hide_secrets
 
 
 def with_known_names[**Arguments](create: Callable[Arguments, None]) -> Callable[Arguments, None]:

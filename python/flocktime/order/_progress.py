@@ -18,8 +18,8 @@ from flocktime._common.errors import short_repr
 from flocktime._common.interrupts import raise_interrupt
 from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
-from flocktime.events.waiting import Deadline, take
-from flocktime.order.poll import PATIENCE_S, Poll
+from flocktime.events._waiting import Deadline, take
+from flocktime.order._poll import PATIENCE_S, Poll
 from flocktime.order.version_vector import VersionVector, check_name, check_position, covers, log_of
 
 Waker = Callable[[], object]

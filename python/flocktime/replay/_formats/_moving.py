@@ -8,8 +8,8 @@ from contextlib import suppress
 from datetime import datetime, timedelta
 from typing import Any, Final
 
-from flocktime.replay.formats.json_documents import described
-from flocktime.replay.formats.span_fields import (
+from flocktime.replay._formats.json_documents import described
+from flocktime.replay._formats.span_fields import (
     _DURATION,
     _END,
     _EVENT_TIME,
@@ -24,7 +24,7 @@ from flocktime.replay.formats.span_fields import (
     _number,
     _unit_ns,
 )
-from flocktime.replay.recording import LogError
+from flocktime.replay._recording import LogError
 
 _MOMENTS: Final = _START | _END | {"startTimeMillis": 1_000_000, "timestamp_millis": 1_000_000, "Events.Timestamp": 1}
 _DATE: Final = re.compile(r"(\d{4}-\d\d-\d\d)([ T])(\d\d:\d\d:\d\d)(?:\.(\d+))?(|Z| ?UTC|[+-]\d\d:?\d\d)", re.ASCII)

@@ -18,8 +18,8 @@ from typing import Any, Self
 from flocktime._backend import Clock, Timestamp
 from flocktime._common.steady import monotonic
 from flocktime.events import EventBuffer, ForkedBuffer
-from flocktime.events.waiting import Waker, take
-from flocktime.order.feeds import Feeds, Inbox
+from flocktime.events._waiting import Waker, take
+from flocktime.order._feeds import Feeds, Inbox
 from flocktime.order.merge import Ordered, Watermark
 
 

@@ -15,11 +15,11 @@ from math import isfinite
 from typing import Any, Final, NamedTuple
 
 from flocktime._text.wall_times import LAST_US, NANOSECONDS_BY_DIGITS, exact_time
+from flocktime.replay._formats.json_documents import LINE, described
+from flocktime.replay._formats.unsupported import OTHER_SPANS
 from flocktime.replay._origins import Origin, clock_at
-from flocktime.replay.formats.json_documents import LINE, described
-from flocktime.replay.formats.unsupported import OTHER_SPANS
-from flocktime.replay.recording import Ignored, LogError
-from flocktime.replay.spans import KINDS, Span, SpanKey, is_receiving
+from flocktime.replay._recording import Ignored, LogError
+from flocktime.replay._spans import KINDS, Span, SpanKey, is_receiving
 
 type Fields = dict[str, Any]
 

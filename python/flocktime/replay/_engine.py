@@ -10,10 +10,10 @@ from typing import Protocol
 
 from flocktime._backend import Clock, ManualSource, Timestamp
 from flocktime._text.quoting import quoted
+from flocktime.replay._judgement import Verdict, judge_timestamps, judge_wall_times
+from flocktime.replay._recording import Event, LogError, Recording
 from flocktime.replay._skew.suspects import Diagnosis, diagnose
-from flocktime.replay.judgement import Verdict, judge_timestamps, judge_wall_times
-from flocktime.replay.recording import Event, LogError, Recording
-from flocktime.replay.spans import on_cycles
+from flocktime.replay._spans import on_cycles
 
 
 class ReplayClock(Protocol):

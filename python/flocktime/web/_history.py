@@ -14,10 +14,10 @@ from weakref import ref
 
 from flocktime._common.steady import monotonic
 from flocktime.flock import Flock, FlockStatus
+from flocktime.web._clocks import ClockRow, clock_rows, duration, state_text
+from flocktime.web._files import Response, refuse
 from flocktime.web._rejections import Rejections
-from flocktime.web.clocks import ClockRow, clock_rows, duration, state_text
-from flocktime.web.files import Response, refuse
-from flocktime.web.verdict import ENDED, judge
+from flocktime.web._verdict import ENDED, judge
 
 _EVERY_S: Final = 1.0
 _SAMPLES: Final = 900

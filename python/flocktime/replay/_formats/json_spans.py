@@ -11,12 +11,12 @@ from collections.abc import Callable, Iterator
 from math import inf
 from typing import Any, Final, NamedTuple
 
-from flocktime.replay.formats.json_documents import LINE, InvalidJson, described, documents
-from flocktime.replay.formats.span_fields import Fields, SpanReader, has_start, restore_ends, without_unused_tags
-from flocktime.replay.formats.text import Text
-from flocktime.replay.formats.unsupported import LOG_LINE, OTHER_SPANS, SPAN_ID, advice, is_log_line
-from flocktime.replay.recording import Contents, Ignored, Limits, LogError
-from flocktime.replay.spans import Span
+from flocktime.replay._formats.json_documents import LINE, InvalidJson, described, documents
+from flocktime.replay._formats.span_fields import Fields, SpanReader, has_start, restore_ends, without_unused_tags
+from flocktime.replay._formats.text import Text
+from flocktime.replay._formats.unsupported import LOG_LINE, OTHER_SPANS, SPAN_ID, advice, is_log_line
+from flocktime.replay._recording import Contents, Ignored, Limits, LogError
+from flocktime.replay._spans import Span
 
 #: The start of a JSON trace file. A ``[`` alone is not enough, because a log line can also start with it.
 _JSON: Final = re.compile(r"\s*(?:\[\s*)*(?:\{|\]|\Z)")

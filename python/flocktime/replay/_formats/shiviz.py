@@ -22,10 +22,10 @@ from typing import Any, Final
 
 from flocktime._text.quoting import quoted
 from flocktime._text.wall_times import WrittenTime, exact_time, find_time
-from flocktime.replay.formats._vector_clocks import Entry, own_entry_missing
-from flocktime.replay.formats.json_documents import DECODER, described
-from flocktime.replay.formats.text import Text
-from flocktime.replay.recording import Contents, Ignored, Limits, LogError
+from flocktime.replay._formats._vector_clocks import Entry, own_entry_missing
+from flocktime.replay._formats.json_documents import DECODER, described
+from flocktime.replay._formats.text import Text
+from flocktime.replay._recording import Contents, Ignored, Limits, LogError
 
 CLOCK_FIRST: Final = "clock first"
 TEXT_FIRST: Final = "text first"

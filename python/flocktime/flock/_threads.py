@@ -18,9 +18,9 @@ from flocktime._common.arguments import seconds
 from flocktime._common.cancel_scopes import delaying_cancellation
 from flocktime._common.errors import FlockError, NotReady
 from flocktime._common.steady import greenlet_sleep
-from flocktime.events.waiting import Deadline
-from flocktime.flock.arguments import peer_names
-from flocktime.flock.problems import problems, suspects_text
+from flocktime.events._waiting import Deadline
+from flocktime.flock._arguments import peer_names
+from flocktime.flock._problems import problems, suspects_text
 from flocktime.flock.status import FlockState, FlockStatus, StateChange, Suspect
 
 _Entry = tuple[int, FlockState, list[tuple[str, int, float | None, float | None]]]

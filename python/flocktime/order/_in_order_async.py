@@ -16,9 +16,9 @@ from flocktime._common.cancel_scopes import is_in_cancelled_scope
 from flocktime._common.log import is_due, logger
 from flocktime._common.steady import monotonic
 from flocktime.events import EventBuffer
-from flocktime.events.waiting import wake_task
+from flocktime.events._waiting import wake_task
+from flocktime.order._feeds import Feeds
 from flocktime.order._unread import ReturnedIfUnread
-from flocktime.order.feeds import Feeds
 from flocktime.order.merge import Ordered, Watermark
 
 if TYPE_CHECKING:

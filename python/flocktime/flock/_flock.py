@@ -14,17 +14,17 @@ from flocktime._common.arguments import checked_str, header_text, integer, secon
 from flocktime._common.errors import FlockError, InvalidKey, file_path
 from flocktime._common.lease_lead import wait_out_lead
 from flocktime._common.steady import monotonic
+from flocktime.flock._arguments import anchor_ns, flag, identity, listen_address, peer_names, text, with_known_names
 from flocktime.flock._first_use import OFFSETS_S, wait_if_ahead
+from flocktime.flock._keys import decoded_keys
 from flocktime.flock._lifetime import RunningMember, stop_dropped_members
 from flocktime.flock._listening import is_loopback
+from flocktime.flock._metrics import read_metrics, series
 from flocktime.flock._moving import order, wait_for_step
+from flocktime.flock._problems import SILENT_ROUNDS
 from flocktime.flock._reference import JointStep
-from flocktime.flock.arguments import anchor_ns, flag, identity, listen_address, peer_names, text, with_known_names
-from flocktime.flock.keys import decoded_keys
-from flocktime.flock.metrics import read_metrics, series
-from flocktime.flock.problems import SILENT_ROUNDS
+from flocktime.flock._threads import ReadyWait, run_in_own_thread
 from flocktime.flock.status import FlockState, FlockStatus, StateChange
-from flocktime.flock.threads import ReadyWait, run_in_own_thread
 
 Peers = Iterable[str] | Callable[[], Iterable[str]]
 Keys = str | tuple[str, ...] | list[str]

@@ -13,7 +13,7 @@ from contextlib import contextmanager
 from typing import Any, Final, NamedTuple
 
 from flocktime._text.quoting import quoted
-from flocktime.replay.recording import LogError
+from flocktime.replay._recording import LogError
 
 #: The key under which an object's line number is inserted in a multi-line document. No trace format uses this key.
 LINE: Final = "{"

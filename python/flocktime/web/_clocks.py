@@ -9,7 +9,7 @@ from typing import Final, Literal
 
 from flocktime._common.errors import clean
 from flocktime.flock._os_clocks import distant_os_clocks
-from flocktime.flock.problems import is_stuck
+from flocktime.flock._problems import is_stuck
 from flocktime.flock.status import FlockStatus
 
 ClockState = Literal["wrong", "differs", "agrees", "no vote", "silent"]

@@ -21,7 +21,7 @@ from flocktime._common.buffer_errors import (
 from flocktime._common.errors import no_timestamp_error
 from flocktime._process_clock import get_process_clock, holders_of_type, register_holder
 from flocktime.events._typed import Event, TypedBuffer
-from flocktime.events.waiting import Deadline, wait, wait_async
+from flocktime.events._waiting import Deadline, wait, wait_async
 
 if TYPE_CHECKING:
     from flocktime._backend import Clock

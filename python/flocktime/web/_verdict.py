@@ -8,10 +8,10 @@ from typing import Final, Literal
 
 from flocktime._common.errors import clean
 from flocktime.flock._os_clocks import os_clock_offsets
+from flocktime.flock._problems import distance_text, is_stuck, problems, split_remedy
 from flocktime.flock._split import Split, find_split, has_left_os_clock
-from flocktime.flock.problems import distance_text, is_stuck, problems, split_remedy
 from flocktime.flock.status import FlockStatus
-from flocktime.web.clocks import ClockRow, duration, lacks_votes
+from flocktime.web._clocks import ClockRow, duration, lacks_votes
 
 #: The states of a member that will not continue.
 ENDED: Final = ("stopped", "detached", "failed")

@@ -7,8 +7,8 @@ from collections.abc import Callable, Sequence
 from operator import attrgetter
 from typing import Final
 
+from flocktime.simulation._scenario import Limit, Measure, Run
 from flocktime.simulation.outcome import MemberOutcome, Sample
-from flocktime.simulation.scenario import Limit, Measure, Run
 
 
 def number(path: str, scale: float = 1.0) -> Measure:

@@ -12,9 +12,9 @@ from flocktime._common.callers import forwarded_in_pairs, public_caller
 from flocktime._common.errors import InvalidTimestamp, clean, short_repr
 from flocktime._common.log import is_due, logger
 from flocktime.flock import Flock
-from flocktime.web.feed import EventFeed
-from flocktime.web.files import Response, is_loopback, refusal, refuse, static_file
-from flocktime.web.history import History
+from flocktime.web._feed import EventFeed
+from flocktime.web._files import Response, is_loopback, refusal, refuse, static_file
+from flocktime.web._history import History
 
 Message = MutableMapping[str, Any]
 Receive = Callable[[], Awaitable[Message]]

@@ -28,7 +28,7 @@ if TYPE_CHECKING:
     import asyncio
     from queue import SimpleQueue
 
-    from flocktime.events.buffer import EventBuffer
+    from flocktime.events._buffer import EventBuffer
 
     Wanted = Literal["items", "room"]
 

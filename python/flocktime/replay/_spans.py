@@ -24,9 +24,9 @@ from itertools import chain
 from typing import Final, NamedTuple
 
 from flocktime.replay._origins import Origin, assign_clocks, clock_at, process_names
+from flocktime.replay._recording import Edge, EdgeKind, Event, Recording
 from flocktime.replay._sessions import Sessions, origin_among
 from flocktime.replay._skew.evidence import Evidence, Sampled
-from flocktime.replay.recording import Edge, EdgeKind, Event, Recording
 
 #: The labels of a span's start and end, by its kind.
 _LABELS: Final = {

@@ -8,7 +8,7 @@ from typing import Any, Final
 from flocktime._common.arguments import similar
 from flocktime.simulation import _real_time
 from flocktime.simulation._building import scenario
-from flocktime.simulation.limits import (
+from flocktime.simulation._limits import (
     EVERYWHERE,
     SAFETY,
     SKEW,
@@ -32,8 +32,8 @@ from flocktime.simulation.limits import (
     undetected,
     utc_error_ms,
 )
-from flocktime.simulation.running import ScenarioError
-from flocktime.simulation.scenario import Limit, Scenario
+from flocktime.simulation._running import ScenarioError
+from flocktime.simulation._scenario import Limit, Scenario
 
 #: All built-in scenarios, by name.
 CATALOGUE: Final[dict[str, Scenario]] = {}

@@ -22,6 +22,7 @@ from flocktime._common.fork_lock import fork_safe_lock
 from flocktime._common.log import logger
 from flocktime._common.steady import monotonic
 from flocktime.stream.outcomes import Aside, Pane
+from flocktime.web._messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
 from flocktime.web._positions import (
     START,
     SentByServer,
@@ -37,7 +38,6 @@ from flocktime.web._positions import (
     without_epoch,
 )
 from flocktime.web._waiters import Waiters
-from flocktime.web.messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
 
 if TYPE_CHECKING:
     from asyncio import AbstractEventLoop

@@ -9,7 +9,7 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass, field
 
 from flocktime._backend import Timestamp
-from flocktime.replay.recording import Edge
+from flocktime.replay._recording import Edge
 
 
 @dataclass(slots=True, repr=False)

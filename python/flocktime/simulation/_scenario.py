@@ -8,8 +8,8 @@ from dataclasses import dataclass, replace
 from statistics import median
 from typing import Any, Final, Literal
 
+from flocktime.simulation._running import Progress, ScenarioError, simulate
 from flocktime.simulation.outcome import Outcome
-from flocktime.simulation.running import Progress, ScenarioError, simulate
 
 #: With fewer seeds, chance would decide about a median.
 MIN_SEEDS_FOR_MEDIAN: Final = 8
