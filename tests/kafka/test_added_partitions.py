@@ -66,7 +66,7 @@ def test_a_new_partition_is_read(broker, member, monkeypatch):
 
 WAITS_FOR_ITS_COORDINATOR = """
 import sys, time
-from flocktime.stream.kafka import _topic
+from flocktime.stream.kafka._client import topic as _topic
 
 _topic.ATTEMPT_S = 1
 _topic.GROUP_PATIENCE_S = float(sys.argv[2])

@@ -10,7 +10,8 @@ from types import SimpleNamespace
 
 from confluent_kafka import OFFSET_INVALID, KafkaError, KafkaException
 
-from flocktime.stream.kafka import _sample, results
+from flocktime.stream.kafka import results
+from flocktime.stream.kafka._client import sample as _sample
 
 START_MS = 1_772_366_400_000
 EARLIEST, LATEST = -2, -1

@@ -6,10 +6,10 @@ from typing import Any, NamedTuple
 
 import flocktime.stream as fs
 from flocktime.stream.kafka import Partition
-from flocktime.stream.kafka._group import Group
-from flocktime.stream.kafka._limits import Limits
+from flocktime.stream.kafka._client.group import Group
 from flocktime.stream.kafka._plan import Plan
-from flocktime.stream.kafka._start import Start
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.limits import Limits
 from tests.stream.strategies import Log
 
 

@@ -7,8 +7,8 @@ from typing import NamedTuple
 
 import flocktime.stream as fs
 from flocktime import Timestamp
-from flocktime.stream.kafka._limits import Limits
 from flocktime.stream.kafka._plan import Plan
+from flocktime.stream.kafka._running.limits import Limits
 from tests.stream.kafka_messages import assigned
 
 START_MS = 1_772_366_400_000

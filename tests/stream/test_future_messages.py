@@ -15,8 +15,8 @@ from hypothesis import strategies as st
 
 import flocktime.stream as fs
 from flocktime.stream.kafka import results
-from flocktime.stream.kafka._commits import OffsetMetadata
-from flocktime.stream.kafka._start import Start
+from flocktime.stream.kafka._client.commits import OffsetMetadata
+from flocktime.stream.kafka._resuming.start import Start
 from tests.reach import sometimes
 from tests.stream.kafka_messages import COUNTS, Message, assigned, messages, panes_of, partition, plan, reading, started
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, queries

@@ -4,7 +4,7 @@ import re
 
 import pytest
 
-from flocktime.stream.kafka._choice import Choice, Facts, choose
+from flocktime.stream.kafka._following.choice import Choice, Facts, choose
 from tests.repository import ROOT
 
 CASES = {

@@ -3,7 +3,7 @@
 import shlex
 from types import SimpleNamespace
 
-from flocktime.stream.kafka._group import Group
+from flocktime.stream.kafka._client.group import Group
 
 
 def test_the_reset_command_quotes_the_group_and_the_servers():

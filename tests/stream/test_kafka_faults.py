@@ -336,7 +336,7 @@ def test_the_admin_client_ends_with_an_error(cluster, collector, monkeypatch):
     """Its threads do not linger, although the traceback still refers to the reader."""
     clients = [copy(cluster)]
     client = weakref.ref(clients[0])
-    monkeypatch.setattr("flocktime.stream.kafka._topic.AdminClient", lambda _: clients.pop())
+    monkeypatch.setattr("flocktime.stream.kafka._client.topic.AdminClient", lambda _: clients.pop())
     cluster.errors.append(item(0, code=KafkaError.TOPIC_AUTHORIZATION_FAILED))
     with pytest.raises(KafkaException) as raised:
         collector.run()

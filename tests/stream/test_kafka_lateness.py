@@ -9,7 +9,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream import kafka
 from flocktime.stream._open_windows.sessions import Sessions
-from flocktime.stream.kafka._output import CommitPoint
+from flocktime.stream.kafka._running.output import CommitPoint
 from tests.stream.kafka_sessions import (
     NO_COMMIT,
     START_MS,
@@ -102,7 +102,7 @@ class Scenario:
 def test_two_crashes_at_any_offset_change_no_correction(has_limits, rng, campaign):
     """After a deletion, no pane is wrong, and only sessions near the deleted messages are missing."""
     for number in range(100 if campaign else 3):
-        with patch("flocktime.stream.kafka._run.BATCH", 1 if number % 2 else 1000):
+        with patch("flocktime.stream.kafka._running.run.BATCH", 1 if number % 2 else 1000):
             Scenario(rng.getrandbits(32), has_limits).check()
 
 

@@ -18,13 +18,13 @@ from hypothesis import strategies as st
 
 import flocktime.stream as fs
 from flocktime.stream.kafka import Partition, RecordsDeleted, horizon, results
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._output import CommitPoint
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._client.topic import LASTING, Topic
 from flocktime.stream.kafka._pace import MOST, Pace
 from flocktime.stream.kafka._plan import Plan
-from flocktime.stream.kafka._start import Start
-from flocktime.stream.kafka._topic import LASTING, Topic
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.output import CommitPoint
 from tests.reach import sometimes
 from tests.stream.kafka_messages import (
     COUNTS,

@@ -4,7 +4,7 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._warnings import MANY_OMITTED, Warnings, orders_by_arrival
-from flocktime.stream.kafka._warnings import MAX_KEYS, SplitKeys
+from flocktime.stream.kafka._running.warnings import MAX_KEYS, SplitKeys
 
 
 @pytest.mark.parametrize(("times", "warnings"), [([], 0), ([1, 2, 9], 0), ([1, 2, 3], 1)])

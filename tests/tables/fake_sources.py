@@ -8,7 +8,7 @@ from types import SimpleNamespace
 
 from flocktime.stream._table import pending, progress, transactions
 from flocktime.stream.kafka import results as kafka_results
-from flocktime.stream.kafka._group import Group
+from flocktime.stream.kafka._client.group import Group
 from flocktime.stream.kafka._reader import readers
 from flocktime.stream.redis import _collector, _following, _lease, _scripts
 from flocktime.stream.redis import results as redis_results

@@ -9,7 +9,8 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._table.transactions import Transactions
-from flocktime.stream.kafka import _backlog, _pace, _reader
+from flocktime.stream.kafka import _pace, _reader
+from flocktime.stream.kafka._following import backlog as _backlog
 from tests.stream.kafka_cluster import START_MS, Cluster
 
 COUNTS = fs.Stream(time="at", unit="ms", max_delay=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())

@@ -14,7 +14,12 @@ from flocktime.stream._table import cells
 from tests.fuzz.targets._queries import START_MS, event, queries_of, record
 from tests.fuzz.targets._sources import Kafka, Redis, delete_database, follow
 
-PARSERS = ["stream/redis/_entries.py", "stream/redis/_depth.py", "stream/kafka/_feed.py", "stream/kafka/_timing.py"]
+PARSERS = [
+    "stream/redis/_entries.py",
+    "stream/redis/_depth.py",
+    "stream/kafka/_running/feed.py",
+    "stream/kafka/_running/timing.py",
+]
 MAX_LENGTH = 12_000
 IS_JSON = True
 

@@ -20,7 +20,7 @@ from tests.fuzz.targets._sources import DATABASE, Kafka, Redis, delete_database,
 PARSERS = [
     "stream/_saving/damage.py",
     "stream/_table/progress.py",
-    "stream/kafka/_commits.py",
+    "stream/kafka/_client/commits.py",
     "stream/redis/_checkpoints.py",
 ]
 MAX_LENGTH = 6000

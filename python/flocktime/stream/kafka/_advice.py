@@ -9,8 +9,8 @@ import shlex
 from typing import Any, Final
 
 from flocktime._common.log import logger
-from flocktime.stream.kafka._timing import horizon
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._client.topic import Topic
+from flocktime.stream.kafka._running.timing import horizon
 from flocktime.stream.query import Query
 from flocktime.stream.windows import Session
 

@@ -21,7 +21,7 @@ from flocktime._common.log import logger
 from flocktime.stream._engine.asides import described_aside, remedy_for
 from flocktime.stream._warnings import Warnings
 from flocktime.stream.kafka._outcomes import located
-from flocktime.stream.kafka._run import PartitionRun
+from flocktime.stream.kafka._running.run import PartitionRun
 from flocktime.stream.outcomes import Aside
 
 #: The guard reports that the query seems wrong after this many asides. If a record has passed the filters and then become an

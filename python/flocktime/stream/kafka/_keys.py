@@ -17,10 +17,10 @@ from flocktime._common.interrupts import raise_interrupt
 from flocktime.stream._columns import short_key
 from flocktime.stream._stopping import Flag, Stopped
 from flocktime.stream.folds import collect
-from flocktime.stream.kafka._marks import Marks
+from flocktime.stream.kafka._client.sample import Sample
+from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._plan import Plan
-from flocktime.stream.kafka._sample import Sample
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._running.marks import Marks
 from flocktime.stream.outcomes import Pane
 from flocktime.stream.query import Query
 from flocktime.stream.triggers import Count

@@ -6,8 +6,8 @@ from typing import Final
 
 from flocktime.stream.outcomes import Aside
 
-#: The index of a pane of the replay that the previous collector may not have emitted. See ``_sessions.py``. The pane's revision
-#: is then ``STOPGAP``, so it overwrites no row, and is not stored if a row covers its window.
+#: The index of a pane of the replay that the previous collector may not have emitted. See ``_running/sessions.py``.
+#: The pane's revision is then ``STOPGAP``, so it overwrites no row, and is not stored if a row covers its window.
 REPLAYED_INDEX: Final = -1
 
 

@@ -5,13 +5,13 @@ It also selects the implementation: sessions need other classes than tumbling an
 
 from __future__ import annotations
 
-from flocktime.stream.kafka._feed import Decode, MessageFeed, Records
-from flocktime.stream.kafka._group import Group
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._resuming import AlignedResumer, Resumer, SessionResumer
-from flocktime.stream.kafka._run import PartitionRun
-from flocktime.stream.kafka._sessions import SessionRun
-from flocktime.stream.kafka._start import Start
+from flocktime.stream.kafka._client.group import Group
+from flocktime.stream.kafka._resuming.resumer import AlignedResumer, Resumer, SessionResumer
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.feed import Decode, MessageFeed, Records
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.run import PartitionRun
+from flocktime.stream.kafka._running.sessions import SessionRun
 from flocktime.stream.query import Query
 from flocktime.stream.windows import Session
 

@@ -12,19 +12,19 @@ from flocktime.stream._saving.damage import checked_field, is_number
 from flocktime.stream._table.asides import ADVICE, OpenBatch
 from flocktime.stream._table.progress import HEARTBEAT_S, Progress, ProgressDetails, StoredCheckpoint, column_of
 from flocktime.stream._table.transactions import Transactions
-from flocktime.stream.kafka._choice import Choice, Facts, choose
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._group import Group, losses_at
-from flocktime.stream.kafka._other_topic import OtherTopic
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._client.group import Group, losses_at
+from flocktime.stream.kafka._client.topic import Topic
+from flocktime.stream.kafka._following.choice import Choice, Facts, choose
+from flocktime.stream.kafka._following.other_topic import OtherTopic
+from flocktime.stream.kafka._following.rewind import Rewind, find_rewinds
+from flocktime.stream.kafka._following.same_query import SameQuery
 from flocktime.stream.kafka._outcomes import REPLAYED_INDEX, RecordsDeleted, Replayed
-from flocktime.stream.kafka._output import Item
-from flocktime.stream.kafka._resuming import Resumer
-from flocktime.stream.kafka._rewind import Rewind, find_rewinds
-from flocktime.stream.kafka._same_query import SameQuery
+from flocktime.stream.kafka._resuming.resumer import Resumer
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.output import Item
+from flocktime.stream.kafka._running.timing import Timing
 from flocktime.stream.kafka._sink import Offsets
-from flocktime.stream.kafka._start import Start
-from flocktime.stream.kafka._timing import Timing
-from flocktime.stream.kafka._topic import Topic
 from flocktime.stream.outcomes import Aside, Pane
 
 #: A timestamp that is further ahead of the collector's clock cannot postpone the end of a gap. Otherwise one wrong message would

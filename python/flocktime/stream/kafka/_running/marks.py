@@ -8,8 +8,8 @@ from __future__ import annotations
 from collections import deque
 from typing import NamedTuple
 
-from flocktime.stream.kafka._output import CommitPoint
-from flocktime.stream.kafka._timing import NO_TIME, Timing
+from flocktime.stream.kafka._running.output import CommitPoint
+from flocktime.stream.kafka._running.timing import NO_TIME, Timing
 
 
 class Mark(NamedTuple):

@@ -16,9 +16,9 @@ from flocktime._common.interrupts import raise_interrupt
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._run import MAX_OPEN
 from flocktime.stream._warnings import orders_by_arrival
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._marks import Marks
-from flocktime.stream.kafka._timing import NO_TIME, Timing, moment_converter
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.marks import Marks
+from flocktime.stream.kafka._running.timing import NO_TIME, Timing, moment_converter
 from flocktime.stream.outcomes import Aside
 from flocktime.stream.query import Query
 from flocktime.stream.times import WrongTime

@@ -5,10 +5,10 @@ from __future__ import annotations
 from collections.abc import Callable, Iterable
 from typing import Any
 
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._output import CommitPoint, Item
-from flocktime.stream.kafka._run import PartitionRun
-from flocktime.stream.kafka._start import Start
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.output import CommitPoint, Item
+from flocktime.stream.kafka._running.run import PartitionRun
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.query import Query
 from flocktime.stream.windows import Session

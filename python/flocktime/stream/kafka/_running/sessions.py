@@ -16,13 +16,13 @@ from typing import Any, cast
 
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._warnings import EndlessSessions
-from flocktime.stream.kafka._commits import OffsetMetadata
-from flocktime.stream.kafka._feed import MessageFeed
-from flocktime.stream.kafka._idle import Idle
-from flocktime.stream.kafka._marks import Marks, Needs
-from flocktime.stream.kafka._output import CommitPoint
-from flocktime.stream.kafka._run import PartitionRun
-from flocktime.stream.kafka._timing import NO_TIME, SEARCH_PAUSE
+from flocktime.stream.kafka._client.commits import OffsetMetadata
+from flocktime.stream.kafka._running.feed import MessageFeed
+from flocktime.stream.kafka._running.idle import Idle
+from flocktime.stream.kafka._running.marks import Marks, Needs
+from flocktime.stream.kafka._running.output import CommitPoint
+from flocktime.stream.kafka._running.run import PartitionRun
+from flocktime.stream.kafka._running.timing import NO_TIME, SEARCH_PAUSE
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.query import Query
 

@@ -9,7 +9,7 @@ from __future__ import annotations
 
 from typing import Any, NamedTuple
 
-from flocktime.stream.kafka._timing import Timing
+from flocktime.stream.kafka._running.timing import Timing
 from flocktime.stream.outcomes import Aside, Pane
 
 

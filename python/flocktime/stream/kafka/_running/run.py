@@ -15,18 +15,18 @@ from typing import Any
 from flocktime.stream._engine.asides import is_bad_record
 from flocktime.stream._engine.engine import BATCH
 from flocktime.stream._open_windows.base import new_tuple
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._feed import Decode, MessageFeed, Records
-from flocktime.stream.kafka._gap import Gap
-from flocktime.stream.kafka._handover import Handover
-from flocktime.stream.kafka._idle import Idle, IdleWindows
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._marks import Mark, Marks
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
 from flocktime.stream.kafka._outcomes import REPLAYED_INDEX, Replayed
-from flocktime.stream.kafka._output import CommitPoint, Item, Output
-from flocktime.stream.kafka._start import Start
-from flocktime.stream.kafka._timing import NO_TIME
-from flocktime.stream.kafka._warnings import SkewWarning
+from flocktime.stream.kafka._resuming.handover import Handover
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.feed import Decode, MessageFeed, Records
+from flocktime.stream.kafka._running.gap import Gap
+from flocktime.stream.kafka._running.idle import Idle, IdleWindows
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.marks import Mark, Marks
+from flocktime.stream.kafka._running.output import CommitPoint, Item, Output
+from flocktime.stream.kafka._running.timing import NO_TIME
+from flocktime.stream.kafka._running.warnings import SkewWarning
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.query import Query
 

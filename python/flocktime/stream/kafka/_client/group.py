@@ -7,10 +7,10 @@ from collections.abc import Callable, Iterable
 
 from flocktime.stream._saving.damage import Damage, DamagedState
 from flocktime.stream._table.store import CHANGED_QUERY
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._member import Member
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._client.member import Member
+from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._outcomes import RecordsDeleted
-from flocktime.stream.kafka._topic import Topic
 
 
 class Group:

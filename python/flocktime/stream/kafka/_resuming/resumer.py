@@ -16,13 +16,13 @@ from dataclasses import replace
 from typing import NamedTuple
 
 from flocktime._common.log import logger
-from flocktime.stream.kafka._changes import Changes
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._group import Group, losses_at
-from flocktime.stream.kafka._handover import Unfinished
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._start import Start
-from flocktime.stream.kafka._timing import Timing
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._client.group import Group, losses_at
+from flocktime.stream.kafka._resuming.changes import Changes
+from flocktime.stream.kafka._resuming.handover import Unfinished
+from flocktime.stream.kafka._resuming.start import Start
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.timing import Timing
 
 
 class Replay(NamedTuple):

@@ -8,8 +8,8 @@ from typing import Any, Final
 
 from confluent_kafka import Consumer, KafkaError, KafkaException, TopicPartition
 
-from flocktime.stream.kafka._member import consumer_settings
-from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
+from flocktime.stream.kafka._client.member import consumer_settings
+from flocktime.stream.kafka._client.topic import ATTEMPT_S, Topic
 
 #: The sample has this many messages in total, unless that breaks one of the limits for a partition.
 _TOTAL: Final = 4_000

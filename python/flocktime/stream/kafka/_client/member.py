@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, TopicPartition
 
 from flocktime._common.log import is_due, logger
-from flocktime.stream.kafka._topic import ATTEMPT_S, Topic
+from flocktime.stream.kafka._client.topic import ATTEMPT_S, Topic
 
 #: The timeout of the first request for the committed offsets. It is short, because the stop flag is checked only between
 #: requests. The timeout doubles after each timeout, up to ``ATTEMPT_S``, so that a slow coordinator can still answer.
@@ -170,7 +170,7 @@ class Member:
     def committed(self, numbers: Iterable[int]) -> list[TopicPartition]:
         """The group's offsets with their metadata. A partition without a committed offset has a negative offset.
 
-        ``on_assign`` may call this method, but must make no other request through the consumer. ``_topic.py`` explains why.
+        ``on_assign`` may call this method, but must make no other request through the consumer. ``topic.py`` explains why.
         """
         asked = [TopicPartition(self._topic.name, number) for number in numbers]
         limit_s = _FIRST_ATTEMPT_S

@@ -11,9 +11,9 @@ from typing import Any, NamedTuple, Self
 
 from flocktime._common.log import logger
 from flocktime.stream._saving.damage import Damage
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._timing import Timing
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._client.topic import Topic
+from flocktime.stream.kafka._running.timing import Timing
 
 
 class Rewind(NamedTuple):

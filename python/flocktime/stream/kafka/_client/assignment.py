@@ -13,7 +13,7 @@ from concurrent.futures import Future
 from typing import Any, Final
 
 from flocktime._common.steady import monotonic
-from flocktime.stream.kafka._topic import Topic, assigned_partitions
+from flocktime.stream.kafka._client.topic import Topic, assigned_partitions
 
 #: The usual interval between two checks. A member that reads all partitions itself sends no request to the coordinator.
 INTERVAL_S: Final = 4.0

@@ -51,7 +51,7 @@ class Facts:
     is_other_topic: bool = False
     #: Whether the result table contains any row.
     has_rows: bool = True
-    #: Whether an open row may need messages of both topics, and would hide the new results. See ``_other_topic.py``.
+    #: Whether an open row may need messages of both topics, and would hide the new results. See ``other_topic.py``.
     splits_an_open_row: bool = True
 
 

@@ -13,8 +13,8 @@ from typing import Protocol, cast
 
 from flocktime.stream._engine.engine import BATCH
 from flocktime.stream._open_windows.aligned import Aligned
-from flocktime.stream.kafka._early import EarlyPanes
-from flocktime.stream.kafka._feed import MessageFeed
+from flocktime.stream.kafka._running.early import EarlyPanes
+from flocktime.stream.kafka._running.feed import MessageFeed
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.times import BEFORE_ALL
 

@@ -5,11 +5,11 @@ from __future__ import annotations
 from bisect import bisect_left
 
 from flocktime._common.log import logger
-from flocktime.stream.kafka._commits import CommittedOffset, OffsetMetadata
-from flocktime.stream.kafka._handover import Unfinished
-from flocktime.stream.kafka._limits import Limits
-from flocktime.stream.kafka._timing import Timing
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
+from flocktime.stream.kafka._client.topic import Topic
+from flocktime.stream.kafka._resuming.handover import Unfinished
+from flocktime.stream.kafka._running.limits import Limits
+from flocktime.stream.kafka._running.timing import Timing
 
 
 class Changes:

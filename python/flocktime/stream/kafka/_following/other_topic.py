@@ -10,9 +10,9 @@ from __future__ import annotations
 from flocktime._common.log import logger
 from flocktime.stream._table.progress import Progress
 from flocktime.stream._table.transactions import Transactions
-from flocktime.stream.kafka._commits import CommittedOffset
-from flocktime.stream.kafka._timing import Timing
-from flocktime.stream.kafka._topic import Topic
+from flocktime.stream.kafka._client.commits import CommittedOffset
+from flocktime.stream.kafka._client.topic import Topic
+from flocktime.stream.kafka._running.timing import Timing
 
 
 class OtherTopic:
