@@ -6,7 +6,7 @@ import struct
 from pathlib import Path
 from typing import Any
 
-from flocktime._common.steady import monotonic_ns
+from flocktime._process.monotonic import monotonic_ns
 
 SECOND_NS = 1_000_000_000
 _RECORD = struct.Struct("=IIIHHqqqqqQIiB7x")

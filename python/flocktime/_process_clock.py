@@ -12,7 +12,7 @@ from functools import partial
 from typing import Any, NamedTuple
 
 from flocktime._backend import Clock
-from flocktime._common.fork_lock import fork_safe_lock
+from flocktime._process.fork_lock import fork_safe_lock
 
 
 class _Holder(NamedTuple):

@@ -14,7 +14,7 @@ from pathlib import Path
 import pytest
 
 from flocktime._backend import BACKEND
-from flocktime._text.files import encoding_of, unpacked
+from flocktime._parsing.files import encoding_of, unpacked
 from flocktime.cli.main import main
 from flocktime.replay import Limits, LogError, _reading, read_log
 from flocktime.replay._formats import _otlp_lines

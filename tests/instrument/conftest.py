@@ -16,7 +16,7 @@ from tests.interpreters import Python
 @pytest.fixture(autouse=True)
 def _fresh_settings(monkeypatch):
     monkeypatch.setattr("flocktime.integrations._shared.receiving._refusals", refusals.RefusalLog())
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
     monkeypatch.setattr(_stamping, "_has_prefix", False)
     monkeypatch.setattr(own_hosts, "_patterns", frozenset())
     monkeypatch.setattr(own_hosts, "_networks", frozenset())

@@ -218,7 +218,7 @@ def test_a_clock_that_fails() -> None:
 @pytest.mark.parametrize("kind", KINDS)
 def test_a_server_without_timestamps_is_unavailable(kind, serve_calls, caplog, monkeypatch):
     """That holds for calls of all kinds, with threads and with asyncio. A client may repeat them."""
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
 
     def call(address: str) -> None:
         with grpc.insecure_channel(address) as channel:

@@ -116,7 +116,7 @@ def test_a_line_without_timestamp_is_written(
     kind: str, logger: logging.Logger, capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """While the clock fails, no line is lost. Each has a placeholder that sorts first, and one line reports the error."""
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
     kept, failing = Kept(), [True]
 
     def read() -> Any:

@@ -159,7 +159,7 @@ def test_a_clock_that_fails(
     propagator: Callable[[Clock], None], caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """Traces continue without timestamps, and one line in the log says why."""
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
     clock = Clock(source=lambda: None)  # type: ignore[arg-type,return-value]
     propagator(clock)
     tracer, exporter, _ = traced(clock)

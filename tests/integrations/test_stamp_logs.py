@@ -35,7 +35,7 @@ from tests.integrations.log_records import Kept
 
 @pytest.fixture(autouse=True)
 def fresh_warnings(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
     monkeypatch.setattr("flocktime.integrations.logging._stamping._has_warned_of_json", False)
 
 

@@ -45,7 +45,7 @@ def test_the_entry_is_first_and_the_others_stay(before: list[str]) -> None:
 @pytest.mark.parametrize("before", [entries(32), [f"a={'x' * 240}", f"b={'x' * 240}"]])
 def test_a_full_header_is_left_alone(before: list[str], caplog: Any, monkeypatch: pytest.MonkeyPatch) -> None:
     """No entry of another vendor is dropped, and one warning says that the order is lost."""
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
     for _ in range(2):
         assert sent_on(",".join(before), Clock(), {})["tracestate"] == ",".join(before)
     assert ["no room for a timestamp" in message for message in caplog.messages] == [True]

@@ -46,7 +46,7 @@ def client(address: tuple[str, int]) -> Iterator[httpx.Client]:
 
 @pytest.fixture(autouse=True)
 def _no_earlier_reports(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
 
 
 @pytest.mark.parametrize("error", [LeaseExpired("its renewal is late"), NotReady("not synchronised")])

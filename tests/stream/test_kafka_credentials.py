@@ -8,7 +8,7 @@ from types import SimpleNamespace
 import pytest
 from confluent_kafka import KafkaError
 
-from flocktime._common import log
+from flocktime._process import log
 from flocktime.stream.kafka._client import member as _member
 from tests.addresses import refusing_server
 from tests.stream.kafka_collector import MINUTES, cluster_fixture, send  # noqa: F401

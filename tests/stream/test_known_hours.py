@@ -7,7 +7,7 @@ from itertools import product
 
 import pytest
 
-from flocktime._text import known_hours, wall_times
+from flocktime._parsing import known_hours, wall_times
 from flocktime.stream.times import START, Microseconds
 
 FORMATS = [

@@ -259,7 +259,7 @@ def test_public_callers_are_refused(
     path: str, caplog: pytest.LogCaptureFixture, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     """With ``private_only``, a public address anywhere in the chain gets status 403. One warning covers many requests."""
-    monkeypatch.setattr("flocktime._common.log._reported_s", {})
+    monkeypatch.setattr("flocktime._process.log._reported_s", {})
     page = LivePage(feed=EventFeed(), private_only=True)
     assert _status(page, path, "11.22.33.44") == 403
     assert _status(page, path, "10.0.0.7", b"11.22.33.44", b"10.0.0.8") == 403

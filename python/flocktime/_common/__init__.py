@@ -5,7 +5,7 @@ from __future__ import annotations
 import sys
 
 if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
-    from flocktime._common.eager_imports import may_be_lazy_outside_flocktime
+    from flocktime._process.eager_imports import may_be_lazy_outside_flocktime
 
     sys.set_lazy_imports_filter(may_be_lazy_outside_flocktime(sys.get_lazy_imports_filter()))
 

@@ -13,7 +13,7 @@ import time
 
 from flocktime._common.errors import _FileError, file_path
 from flocktime._common.intervals import grown
-from flocktime._common.steady import monotonic_ns
+from flocktime._process.monotonic import monotonic_ns
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:

@@ -9,7 +9,7 @@ from itertools import chain
 from typing import TYPE_CHECKING, Final
 
 from flocktime._logs.arrays import as_lines
-from flocktime._text.files import CannotDecompress, encoding_of, unpacked
+from flocktime._parsing.files import CannotDecompress, encoding_of, unpacked
 
 if TYPE_CHECKING:
     from _typeshed import SupportsRead

@@ -22,7 +22,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from flocktime._common.buffer_errors import forked_wait_error
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 
 if TYPE_CHECKING:
     import asyncio

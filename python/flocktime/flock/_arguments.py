@@ -15,7 +15,7 @@ from flocktime._backend import FlockMember
 from flocktime._common.arguments import checked_str as check_str
 from flocktime._common.arguments import seconds, similar
 from flocktime._common.errors import short_repr
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.flock._keys import hide_secrets
 
 

@@ -15,7 +15,7 @@ from contextlib import ExitStack, contextmanager, suppress
 from pathlib import Path
 from typing import Final
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 
 if sys.platform != "win32":
     import fcntl

@@ -6,7 +6,7 @@ import time
 from collections.abc import Callable
 from typing import Final
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.flock.status import FlockStatus
 
 #: How long listed peers have to answer. Running peers need about 0.15 s.

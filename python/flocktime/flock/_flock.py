@@ -13,7 +13,7 @@ from flocktime._common import Single
 from flocktime._common.arguments import checked_str, header_text, integer, seconds
 from flocktime._common.errors import FlockError, InvalidKey, file_path
 from flocktime._common.lease_lead import wait_out_lead
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.flock._arguments import anchor_ns, flag, identity, listen_address, peer_names, text, with_known_names
 from flocktime.flock._first_use import OFFSETS_S, wait_if_ahead
 from flocktime.flock._keys import decoded_keys

@@ -11,8 +11,8 @@ from typing import Final
 from flocktime._backend import Clock
 from flocktime._common.errors import clean
 from flocktime._common.intervals import KERNEL_REFUSES
-from flocktime._common.log import logger
-from flocktime._common.steady import monotonic
+from flocktime._process.log import logger
+from flocktime._process.monotonic import monotonic
 from flocktime.flock._reach import has_wrong_family, ip_version, is_confined_to_loopback, unanswered
 from flocktime.flock._reference import JointStep, ReferenceStatus
 from flocktime.flock._split import Split, find_split, has_common_time, has_left_os_clock

@@ -11,10 +11,10 @@ from typing import Any, Final
 
 from flocktime._backend import Clock, Timestamp
 from flocktime._common.arguments import integer, seconds
-from flocktime._common.collector_results import CollectorResults, second_stage_error
 from flocktime._common.errors import short_repr, type_name
-from flocktime._common.log import logger
-from flocktime._common.steady import monotonic
+from flocktime._process.collector_results import CollectorResults, second_stage_error
+from flocktime._process.log import logger
+from flocktime._process.monotonic import monotonic
 from flocktime._process_clock import get_process_clock, register_holder
 from flocktime.events import EventBuffer
 from flocktime.order._output_watermark import OutputWatermark

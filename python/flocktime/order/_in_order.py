@@ -16,7 +16,7 @@ from operator import methodcaller
 from typing import Any, Self
 
 from flocktime._backend import Clock, Timestamp
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.events import EventBuffer, ForkedBuffer
 from flocktime.events._waiting import Waker, take
 from flocktime.order._feeds import Feeds, Inbox

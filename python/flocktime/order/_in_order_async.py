@@ -12,9 +12,9 @@ from functools import partial
 from typing import TYPE_CHECKING, Any, Final, Self
 
 from flocktime._backend import Clock, Timestamp
-from flocktime._common.cancel_scopes import is_in_cancelled_scope
-from flocktime._common.log import is_due, logger
-from flocktime._common.steady import monotonic
+from flocktime._process.cancel_scopes import is_in_cancelled_scope
+from flocktime._process.log import is_due, logger
+from flocktime._process.monotonic import monotonic
 from flocktime.events import EventBuffer
 from flocktime.events._waiting import wake_task
 from flocktime.order._feeds import Feeds

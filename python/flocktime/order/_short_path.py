@@ -12,7 +12,7 @@ from functools import partial
 from threading import get_ident
 from typing import Any, Final, Protocol
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.events import EventBuffer
 from flocktime.order.merge import MANY, Fields, Merge
 

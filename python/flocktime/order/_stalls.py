@@ -9,7 +9,7 @@ from __future__ import annotations
 from typing import Final
 
 from flocktime._backend import Timestamp
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.order.merge import GAIN, Merge
 
 #: Warn only after an event has waited this many times ``max_wait``. A ``max_wait`` below one second counts as one second.

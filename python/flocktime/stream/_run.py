@@ -9,9 +9,9 @@ from typing import Any, Final
 from weakref import ref
 
 from flocktime._common.arguments import integer
-from flocktime._common.collector_results import CollectorResults, second_stage_error
 from flocktime._common.errors import short_repr
-from flocktime._common.log import logger
+from flocktime._process.collector_results import CollectorResults, second_stage_error
+from flocktime._process.log import logger
 from flocktime.events import EventBuffer
 from flocktime.order import in_order, in_order_async
 from flocktime.stream._definition import QueryDefinition

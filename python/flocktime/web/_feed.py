@@ -18,9 +18,9 @@ from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 from flocktime._backend import Timestamp
 from flocktime._common.arguments import integer
 from flocktime._common.errors import error_line, short_repr
-from flocktime._common.fork_lock import fork_safe_lock
-from flocktime._common.log import logger
-from flocktime._common.steady import monotonic
+from flocktime._process.fork_lock import fork_safe_lock
+from flocktime._process.log import logger
+from flocktime._process.monotonic import monotonic
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.web._messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
 from flocktime.web._positions import (

@@ -12,7 +12,7 @@ from operator import attrgetter
 from typing import Any, Final, NamedTuple
 from weakref import ref
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.flock import Flock, FlockStatus
 from flocktime.web._clocks import ClockRow, clock_rows, duration, state_text
 from flocktime.web._files import Response, refuse

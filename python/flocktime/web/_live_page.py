@@ -8,9 +8,9 @@ from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from flocktime._common.arguments import checked_bool
-from flocktime._common.callers import forwarded_in_pairs, public_caller
 from flocktime._common.errors import InvalidTimestamp, clean, short_repr
-from flocktime._common.log import is_due, logger
+from flocktime._process.callers import forwarded_in_pairs, public_caller
+from flocktime._process.log import is_due, logger
 from flocktime.flock import Flock
 from flocktime.web._feed import EventFeed
 from flocktime.web._files import Response, is_loopback, refusal, refuse, static_file

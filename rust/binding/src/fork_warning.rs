@@ -39,7 +39,7 @@ impl GuidanceSource for WarnsAfterFork {
         // `Python::attach` may wait for the GIL, which the member's thread must never do. The call is safe here, because that
         // thread does not exist in a forked child.
         Python::attach(|py| {
-            let log = imported!(py, "flocktime._common.log", "log_fork");
+            let log = imported!(py, "flocktime._process.log", "log_fork");
             if let Err(failure) = log.and_then(PyAnyMethods::call0) {
                 failure.write_unraisable(py, None);
             }

@@ -17,7 +17,7 @@ from flocktime.stream._columns import number
 from flocktime.stream.times import Microseconds, Numbers, WrongTime
 from tests.fuzz.targets._queries import START_MS, queries_of, record
 
-PARSERS = ["stream/_columns.py", "stream/times.py", "_text/iso_times.py"]
+PARSERS = ["stream/_columns.py", "stream/times.py", "_parsing/iso_times.py"]
 MAX_LENGTH = 6000
 IS_JSON = True
 

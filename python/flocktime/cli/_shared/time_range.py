@@ -13,7 +13,7 @@ from typing import Final, NamedTuple
 from flocktime._logs.places import first_key, time_of
 from flocktime._logs.times import SECOND_US, Times
 from flocktime._logs.zones import CERTAIN
-from flocktime._text.iso_times import iso_time
+from flocktime._parsing.iso_times import iso_time
 from flocktime.cli._shared.console import CommandError
 
 _1970: Final = datetime(1970, 1, 1, tzinfo=UTC)

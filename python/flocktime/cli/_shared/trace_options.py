@@ -13,7 +13,7 @@ from pathlib import Path
 from tempfile import TemporaryDirectory
 from typing import Final
 
-from flocktime._text.files import is_compressed
+from flocktime._parsing.files import is_compressed
 from flocktime.cli._shared.console import progress_bar, whole, without_garbage_collection
 from flocktime.cli._shared.platforms import Files
 from flocktime.replay import Limits

@@ -17,7 +17,7 @@ from time import perf_counter_ns, thread_time_ns
 from timeit import Timer
 from types import FunctionType
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.cli._shared.console import without_garbage_collection
 
 #: Quartiles need at least so many blocks.

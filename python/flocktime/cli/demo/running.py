@@ -14,7 +14,7 @@ from random import Random
 from tempfile import TemporaryDirectory
 from typing import Any, Final
 
-from flocktime._common.steady import monotonic_ns
+from flocktime._process.monotonic import monotonic_ns
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import handling, stop_signals
 from flocktime.cli.demo.plan import JUMP_YEAR, Plan

@@ -21,7 +21,7 @@ from typing import Any, Final
 
 from flocktime import Clock, Timestamp
 from flocktime._backend import SkewedSource
-from flocktime._common.steady import monotonic, monotonic_ns
+from flocktime._process.monotonic import monotonic, monotonic_ns
 from flocktime.cli._shared.platforms import reader_has_gone
 from flocktime.cli.demo.plan import JUMP_YEAR, ROUND_S
 from flocktime.cli.demo.skew import SAMPLE_S, Sample

@@ -7,8 +7,8 @@ import sys
 from collections.abc import Iterable
 from typing import Final
 
-from flocktime._common.steady import monotonic
 from flocktime._logs.wrappers import Prefix, Wrapper
+from flocktime._process.monotonic import monotonic
 
 #: Red is left to the services' own errors.
 _COLOURS: Final = (36, 33, 32, 35, 34, 96, 93, 92, 95, 94)

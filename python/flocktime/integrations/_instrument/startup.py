@@ -10,8 +10,8 @@ from pathlib import Path
 from typing import Final
 
 from flocktime import Clock, ClockError
-from flocktime._common.log import logger
-from flocktime._common.steady import monotonic
+from flocktime._process.log import logger
+from flocktime._process.monotonic import monotonic
 from flocktime.flock._page_files import boot_id, replace_file
 
 _POLL_S: Final = 0.05

@@ -21,7 +21,7 @@ from types import ModuleType
 from typing import Any, Final
 
 from flocktime import Clock
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.flock._page_files import read_report
 from flocktime.integrations._instrument import member_log
 from flocktime.integrations._instrument.member import Candidate, held_lock

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from flocktime._common.errors import InvalidKey
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.flock._keys import checked_keys, hide_secrets, split_keys
 
 _DEFAULT_PORT: Final = 7700

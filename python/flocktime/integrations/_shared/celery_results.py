@@ -16,7 +16,7 @@ from math import inf
 from typing import Any, Final
 
 from flocktime import ClockError, Timestamp
-from flocktime._common.log import is_due, logger
+from flocktime._process.log import is_due, logger
 from flocktime.integrations._shared import messages
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.celery_tasks import explicit_clock, is_implicit, stamp

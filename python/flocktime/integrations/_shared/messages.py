@@ -12,9 +12,9 @@ from contextlib import suppress
 from typing import Any, Final
 
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
-from flocktime._common.callers import Address, text_of
 from flocktime._common.errors import clean
-from flocktime._common.log import is_due, logger
+from flocktime._process.callers import Address, text_of
+from flocktime._process.log import is_due, logger
 from flocktime.integrations._shared import notices, unconnected
 from flocktime.integrations._shared.carriers import HEADER
 from flocktime.integrations._shared.context import counted, ignored, response, untrusted

@@ -10,7 +10,7 @@ from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from typing import Final
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 
 #: Whether ``instrument`` is handling a client's request or its response. A log handler may have made that request.
 is_in_client: Final = ContextVar("flocktime.is_in_client", default=False)

@@ -10,9 +10,9 @@ from ipaddress import ip_network
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from flocktime._common.callers import Address, Network, address_of, public_caller
 from flocktime._common.errors import clean
-from flocktime._common.log import is_due, logger
+from flocktime._process.callers import Address, Network, address_of, public_caller
+from flocktime._process.log import is_due, logger
 from flocktime.integrations._shared.notices import report_from_client
 
 _INTERNAL_SUFFIXES: Final = (".internal", ".local", ".localhost", ".svc")

@@ -6,9 +6,9 @@ import logging
 from collections.abc import Callable, Hashable
 from typing import Final
 
-from flocktime._common.fork_lock import fork_safe_lock
-from flocktime._common.log import is_due
-from flocktime._common.steady import monotonic
+from flocktime._process.fork_lock import fork_safe_lock
+from flocktime._process.log import is_due
+from flocktime._process.monotonic import monotonic
 from flocktime.integrations._shared import notices
 
 #: A sender is named once in this time.

@@ -8,7 +8,7 @@ from typing import Final
 
 from flocktime import Clock, ClockError
 from flocktime._common.errors import clean
-from flocktime._common.steady import monotonic_ns
+from flocktime._process.monotonic import monotonic_ns
 from flocktime.integrations._shared import notices
 from flocktime.integrations._shared.refusals import PERIOD_S
 

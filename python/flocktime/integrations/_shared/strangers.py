@@ -11,8 +11,8 @@ from datetime import timedelta
 from typing import Any, Final
 
 from flocktime import Clock, DriftError, EpochError, HeaderError, Timestamp, TimestampRefused
-from flocktime._common.callers import Address
 from flocktime._common.errors import clean, duration_text
+from flocktime._process.callers import Address
 from flocktime.integrations._shared.context import ignored, untrusted
 
 #: Takes the clock, the sender and the request, and returns the request's first public address, if it has one.

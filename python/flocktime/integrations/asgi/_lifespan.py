@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from flocktime._common.lifespan import at_end
+from flocktime._process.lifespan import at_end
 
 if TYPE_CHECKING:
     from flocktime.integrations.asgi import App, Message, Receive, Scope, Send

@@ -15,7 +15,7 @@ from django.http import HttpResponse
 from django.utils.module_loading import import_string
 
 from flocktime import LeaseExpired, NotReady
-from flocktime._common.callers import forwarded_in_environ
+from flocktime._process.callers import forwarded_in_environ
 from flocktime.integrations._shared import unconnected
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations._shared.receiving import receive

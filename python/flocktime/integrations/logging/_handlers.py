@@ -17,9 +17,9 @@ from logging.handlers import MemoryHandler, QueueHandler
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError
-from flocktime._common.celery_exit import call_at_celery_exit
-from flocktime._common.log import is_due
-from flocktime._common.steady import monotonic
+from flocktime._process.celery_exit import call_at_celery_exit
+from flocktime._process.log import is_due
+from flocktime._process.monotonic import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
 from flocktime.events._waiting import Deadline, Waker, wait
 from flocktime.integrations._shared.carriers import clock_and_flock

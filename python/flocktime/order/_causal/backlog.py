@@ -14,7 +14,7 @@ from typing import Final
 
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import short_repr
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.order._causal.held import Held
 from flocktime.order.delivery import Log
 

@@ -21,7 +21,7 @@ from weakref import ref
 from flocktime._common.arguments import integer, seconds
 from flocktime._common.errors import short_repr
 from flocktime._common.stats import _Snapshot
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.order._causal.held import Held, Waits
 from flocktime.order._causal.overdue import WARN_AFTER_S, HoldPolicy, OverduePolicy
 from flocktime.order._causal.redelivery import check_lane, check_late, end_replay, was_handled

@@ -11,7 +11,7 @@ from math import inf
 from typing import Final, NamedTuple
 
 from flocktime._common.errors import short_repr
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.order._causal.backlog import longest_wait, on_schedule_until, warn_of_extended_wait
 from flocktime.order._causal.held import Held, Waits
 from flocktime.order.delivery import Delivery, Log

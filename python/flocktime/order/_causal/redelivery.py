@@ -12,7 +12,7 @@ from __future__ import annotations
 from typing import Final
 
 from flocktime._common.errors import short_repr
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.order.delivery import Log
 from flocktime.order.version_vector import VersionVector
 

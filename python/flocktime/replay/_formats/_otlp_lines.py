@@ -14,7 +14,7 @@ from functools import cached_property
 from itertools import chain
 from typing import Any, ClassVar, Final, NamedTuple
 
-from flocktime._text.files import encoding_of
+from flocktime._parsing.files import encoding_of
 from flocktime.replay._formats.json_documents import InvalidJson, documents
 from flocktime.replay._formats.json_spans import Documents
 from flocktime.replay._formats.span_fields import (

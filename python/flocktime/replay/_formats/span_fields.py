@@ -14,7 +14,7 @@ from contextlib import suppress
 from math import isfinite
 from typing import Any, Final, NamedTuple
 
-from flocktime._text.wall_times import LAST_US, NANOSECONDS_BY_DIGITS, exact_time
+from flocktime._parsing.wall_times import LAST_US, NANOSECONDS_BY_DIGITS, exact_time
 from flocktime.replay._formats.json_documents import LINE, described
 from flocktime.replay._formats.unsupported import OTHER_SPANS
 from flocktime.replay._origins import Origin, clock_at

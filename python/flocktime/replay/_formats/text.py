@@ -12,7 +12,7 @@ from itertools import chain
 from pathlib import Path
 from typing import Final
 
-from flocktime._text.files import CannotDecompress, CutOff, encoding_of, unpacked
+from flocktime._parsing.files import CannotDecompress, CutOff, encoding_of, unpacked
 from flocktime.replay._recording import Ignored, Limits, LogError
 
 type FilePath = str | os.PathLike[str]

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Collection, Mapping
 from typing import Any
 
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._columns import plain
 
 

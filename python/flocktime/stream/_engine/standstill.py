@@ -9,8 +9,8 @@ from __future__ import annotations
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime._common.errors import ClockError
-from flocktime._common.log import logger
-from flocktime._common.steady import monotonic
+from flocktime._process.log import logger
+from flocktime._process.monotonic import monotonic
 from flocktime.events._buffer import clocks_of_buffers
 
 if TYPE_CHECKING:

@@ -14,7 +14,7 @@ from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._common.errors import error_line, short_repr
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream.folds._copies import SCALARS
 from flocktime.stream.folds._scan import Scan
 from flocktime.stream.times import AFTER_ALL, Microseconds

@@ -15,7 +15,7 @@ from datetime import date, time
 from enum import Enum
 from typing import Any, Final
 
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 
 
 def record_json(record: object) -> str:

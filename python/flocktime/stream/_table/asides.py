@@ -15,8 +15,8 @@ from collections import Counter
 from collections.abc import Callable, Iterator
 from typing import Any, Final, NamedTuple
 
-from flocktime._common.log import is_due, logger
-from flocktime._common.steady import monotonic
+from flocktime._process.log import is_due, logger
+from flocktime._process.monotonic import monotonic
 from flocktime.stream._table import statements as sql
 from flocktime.stream._table.aside_cells import described, record_json
 from flocktime.stream._table.cells import time_text

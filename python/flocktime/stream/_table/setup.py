@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import Final, NamedTuple
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream._table import asides
 from flocktime.stream._table import progress_statements as bookkeeping
 from flocktime.stream._table.store import FIRST_WRITE, Store

@@ -11,7 +11,7 @@ from collections.abc import Callable, Sequence
 from decimal import InvalidOperation
 from typing import Any, Final
 
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._columns import plain
 
 ROWS: Final = (tuple, list)

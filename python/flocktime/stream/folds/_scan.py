@@ -9,7 +9,7 @@ from inspect import iscoroutinefunction
 from typing import Any
 
 from flocktime._common.errors import error_line, short_repr
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream.folds._base import ColumnFold
 
 

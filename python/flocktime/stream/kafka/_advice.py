@@ -8,7 +8,7 @@ from __future__ import annotations
 import shlex
 from typing import Any, Final
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._running.timing import horizon
 from flocktime.stream.query import Query

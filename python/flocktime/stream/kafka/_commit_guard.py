@@ -17,7 +17,7 @@ from __future__ import annotations
 from collections.abc import Callable, Collection
 from typing import Final
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream._engine.asides import described_aside, remedy_for
 from flocktime.stream._warnings import Warnings
 from flocktime.stream.kafka._outcomes import located

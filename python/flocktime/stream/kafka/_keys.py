@@ -13,7 +13,7 @@ from dataclasses import replace
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, cast
 
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._columns import short_key
 from flocktime.stream._stopping import Flag, Stopped
 from flocktime.stream.folds import collect

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager, nullcontext, suppress
 from typing import TYPE_CHECKING, Any, Final
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.stream.redis._client import is_mock
 
 if TYPE_CHECKING:

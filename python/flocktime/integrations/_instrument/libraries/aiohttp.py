@@ -6,7 +6,7 @@ from contextvars import ContextVar
 from types import ModuleType
 from typing import Any, Final
 
-from flocktime._common.callers import forwarded_in_pairs
+from flocktime._process.callers import forwarded_in_pairs
 from flocktime.integrations._instrument.wrappers import Function, Patch, require
 from flocktime.integrations._shared import messages, own_hosts
 from flocktime.integrations._shared.carriers import HEADER

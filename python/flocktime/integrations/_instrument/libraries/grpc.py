@@ -20,7 +20,7 @@ from urllib.parse import unquote
 from weakref import ref
 
 from flocktime import Timestamp
-from flocktime._common.callers import forwarded_in_pairs, text_of
+from flocktime._process.callers import forwarded_in_pairs, text_of
 from flocktime.integrations._instrument.wrappers import Function, Patch, require
 from flocktime.integrations._shared import messages, own_hosts
 from flocktime.integrations._shared.grpc_calls import Intercepted, address_of_peer, answering

@@ -7,8 +7,8 @@ from types import ModuleType
 from typing import Any
 from urllib.parse import urlsplit
 
-from flocktime._common.callers import forwarded_in_pairs
-from flocktime._common.log import is_due
+from flocktime._process.callers import forwarded_in_pairs
+from flocktime._process.log import is_due
 from flocktime.integrations._instrument.wrappers import Function, Patch, require
 from flocktime.integrations._shared import messages, notices, own_hosts
 from flocktime.integrations._shared.carriers import HEADER

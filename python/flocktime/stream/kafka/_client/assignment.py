@@ -12,7 +12,7 @@ from collections.abc import Collection
 from concurrent.futures import Future
 from typing import Any, Final
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.stream.kafka._client.topic import Topic, assigned_partitions
 
 #: The usual interval between two checks. A member that reads all partitions itself sends no request to the coordinator.

@@ -15,7 +15,7 @@ from typing import Any, Final, NamedTuple
 
 from confluent_kafka import OFFSET_END, Consumer, KafkaError, KafkaException, TopicPartition
 
-from flocktime._common.log import is_due, logger
+from flocktime._process.log import is_due, logger
 from flocktime.stream.kafka._client.topic import ATTEMPT_S, Topic
 
 #: The timeout of the first request for the committed offsets. It is short, because the stop flag is checked only between

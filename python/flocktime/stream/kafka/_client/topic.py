@@ -18,7 +18,7 @@ from typing import Any, Final, NamedTuple, TypeVar
 from confluent_kafka import OFFSET_INVALID, KafkaError, KafkaException, TopicCollection, TopicPartition
 from confluent_kafka.admin import AdminClient, ConfigResource, OffsetSpec  # type: ignore[attr-defined]
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.stream._stopping import Flag, Stopped
 from flocktime.stream.kafka._outcomes import RecordsDeleted
 

@@ -10,7 +10,7 @@ from __future__ import annotations
 from collections.abc import Collection
 from typing import Final
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 from flocktime.stream.kafka._pace import MOST, Pace
 from flocktime.stream.kafka._work import Work
 

@@ -7,7 +7,7 @@ for a final row. Any other row must be demoted, which is safe only if the new to
 
 from __future__ import annotations
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream._table.progress import Progress
 from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka._client.commits import CommittedOffset

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from typing import Any, NamedTuple, Self
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream._saving.damage import Damage
 from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
 from flocktime.stream.kafka._client.topic import Topic

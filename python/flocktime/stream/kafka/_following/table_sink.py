@@ -5,8 +5,8 @@ from __future__ import annotations
 from dataclasses import dataclass, replace
 from typing import Any, Final
 
-from flocktime._common.log import logger
-from flocktime._common.steady import monotonic
+from flocktime._process.log import logger
+from flocktime._process.monotonic import monotonic
 from flocktime.stream._engine.asides import log_some
 from flocktime.stream._saving.damage import checked_field, is_number
 from flocktime.stream._table.asides import ADVICE, OpenBatch

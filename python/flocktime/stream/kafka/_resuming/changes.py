@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from bisect import bisect_left
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
 from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._resuming.handover import Unfinished

@@ -15,7 +15,7 @@ from abc import ABC, abstractmethod
 from dataclasses import replace
 from typing import NamedTuple
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream.kafka._client.commits import CommittedOffset, OffsetMetadata
 from flocktime.stream.kafka._client.group import Group, losses_at
 from flocktime.stream.kafka._resuming.changes import Changes

@@ -12,7 +12,7 @@ from itertools import takewhile
 from operator import is_not
 from typing import Any, Final
 
-from flocktime._common.interrupts import raise_interrupt
+from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._run import MAX_OPEN
 from flocktime.stream._warnings import orders_by_arrival

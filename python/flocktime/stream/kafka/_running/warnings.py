@@ -6,7 +6,7 @@ import math
 import time
 from typing import Any, Final, cast
 
-from flocktime._common.log import logger
+from flocktime._process.log import logger
 from flocktime.stream._columns import short_key
 from flocktime.stream._definition import WindowedDefinition
 from flocktime.stream._warnings import PARTIAL_RESULTS

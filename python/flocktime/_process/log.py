@@ -4,7 +4,7 @@ from __future__ import annotations
 
 import os
 
-from flocktime._common.steady import monotonic
+from flocktime._process.monotonic import monotonic
 
 TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:

@@ -55,7 +55,7 @@ class KnownHours(dict[tuple[str, int, str, str], int]):
 
     def remember(self, text: str, us: int) -> None:
         """Store the hour of a text that ``certain_time`` has read as ``us``. Its UTC offsets are always whole minutes."""
-        from flocktime._text.wall_times import LAST_US  # imported late, because its patterns compile slowly
+        from flocktime._parsing.wall_times import LAST_US  # imported late, because its patterns compile slowly
 
         parts = _PARTS.fullmatch(text)
         if parts is None or len(text) > _MAX_LENGTH:

@@ -1,0 +1,1 @@
+"""Helpers for code that lives in a process: waiting, logging, signals, forks and shutdown. They import no backend."""
