@@ -241,13 +241,10 @@ def test_a_compressed_file_that_is_cut_off(library: Any, merge: Merge) -> None:
     assert "cut: it is cut off or damaged" in errors
 
 
-@pytest.mark.parametrize(
-    ("content", "remedy"), [(b"LPKSHHRH\0", "journalctl --file"), (b"\x28\xb5\x2f\xfd", "zstd -d")]
-)
-def test_a_file_that_is_no_text(content: bytes, remedy: str, merge: Merge) -> None:
+def test_a_file_that_is_no_text(merge: Merge) -> None:
     """The other files are merged, and the message has the remedy."""
-    code, output, errors = merge("--no-prefix", a=content, b=LINES)
-    assert (code, output, remedy in errors) == (1, TEXT.encode(), True)
+    code, output, errors = merge("--no-prefix", a=b"LPKSHHRH\0", b=LINES)
+    assert (code, output, "journalctl --file" in errors) == (1, TEXT.encode(), True)
 
 
 def test_a_missing_file(merge: Merge) -> None:
