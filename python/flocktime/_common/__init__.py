@@ -3,20 +3,19 @@
 from __future__ import annotations
 
 import sys
+from typing import TYPE_CHECKING, Any, Self
 
 if sys.version_info >= (3, 15) and sys.get_lazy_imports() == "all":
     from flocktime._process.eager_imports import may_be_lazy_outside_flocktime
 
     sys.set_lazy_imports_filter(may_be_lazy_outside_flocktime(sys.get_lazy_imports_filter()))
 
-TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from typing import Any, Self
     from typing import final as final  # other modules import it from here
 else:
 
     def final(kind: type) -> type:
-        """``typing.final`` without the import, which also holds at run time, as for a compiled class."""
+        """Like ``typing.final``, but also at run time, so that both backends refuse the same subclasses."""
 
         def refuse(_: object) -> None:
             raise TypeError(f"type '{kind.__module__}.{kind.__name__}' is not an acceptable base type")

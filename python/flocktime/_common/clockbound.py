@@ -10,15 +10,13 @@ from __future__ import annotations
 
 import os
 import time
+from typing import TYPE_CHECKING, Any
 
 from flocktime._common.errors import _FileError, file_path
 from flocktime._common.intervals import grown
 from flocktime._process.monotonic import monotonic_ns
 
-TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from typing import Any
-
     from flocktime._common.intervals import ErrorBound, Reading
 
 #: Bytes of a record, and of its beginning up to the generation.

@@ -2,13 +2,11 @@
 
 from __future__ import annotations
 
+from typing import Any
+
 from flocktime._common import Single
 from flocktime._common.clock_methods import ClockMethods
 from flocktime._common.timestamp_methods import TimestampMethods
-
-TYPE_CHECKING = False  # importing typing costs more than all of this package
-if TYPE_CHECKING:
-    from typing import Any
 
 
 def complete(core: Any) -> None:

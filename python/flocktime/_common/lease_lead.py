@@ -5,12 +5,9 @@ from __future__ import annotations
 import time
 from contextlib import suppress
 from datetime import timedelta
+from typing import Any
 
 from flocktime._common.errors import ClockError
-
-TYPE_CHECKING = False  # importing typing costs more than all of this package
-if TYPE_CHECKING:
-    from typing import Any
 
 #: This is far below the time that servers such as gunicorn give a worker to start.
 LONGEST_S = 10.0

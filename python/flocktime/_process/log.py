@@ -3,10 +3,10 @@
 from __future__ import annotations
 
 import os
+from typing import TYPE_CHECKING
 
 from flocktime._process.monotonic import monotonic
 
-TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from logging import Logger
 

@@ -7,10 +7,7 @@ versions of time-machine do so too. A wait that asks it never ends while a test 
 from __future__ import annotations
 
 import time
-
-TYPE_CHECKING = False  # importing typing costs more than all of this package
-if TYPE_CHECKING:
-    from collections.abc import Callable
+from collections.abc import Callable
 
 # For Windows, where ``time.monotonic_ns`` has steps of 15.6 ms before Python 3.13. freezegun does not look into tuples.
 _os_monotonic_ns = (time.perf_counter_ns,)

@@ -2,14 +2,13 @@
 
 from __future__ import annotations
 
+from collections.abc import Iterable, Sequence
+from datetime import timedelta
+from typing import TYPE_CHECKING, Final
+
 from flocktime._common.arguments import checked_bool, seconds_us
 
-TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
-    from collections.abc import Iterable, Sequence
-    from datetime import timedelta
-    from typing import Final
-
     from flocktime._common.corrections import Correction
 
 #: The minimum number of votes that ``correction`` needs to step a clock. With fewer votes, it can only slew the clock.

@@ -9,10 +9,10 @@ from __future__ import annotations
 
 import ctypes
 import sys
+from typing import TYPE_CHECKING
 
 from flocktime._common.intervals import grown
 
-TYPE_CHECKING = False  # importing typing costs more than all of this package
 if TYPE_CHECKING:
     from flocktime._common.intervals import Reading
 

@@ -3,16 +3,13 @@
 from __future__ import annotations
 
 from collections import namedtuple
+from datetime import timedelta
 
 from flocktime._common import final
 from flocktime._common.arguments import number, seconds_us
 from flocktime._common.errors import short_repr
 from flocktime._pure.arithmetic import saturated_i64, saturated_u64, wrapped_i64
 from flocktime._pure.sources import ManualSource, OwnSource, Source
-
-TYPE_CHECKING = False  # importing typing costs more than all of this package
-if TYPE_CHECKING:
-    from datetime import timedelta
 
 
 class _State(namedtuple("_State", ("wall_shift_ns", "raw_shift_ns", "held_ns"), defaults=(0, 0, None))):

@@ -10,12 +10,9 @@ HAZARD: this reads internals of the libraries. If a library renames them, nothin
 from __future__ import annotations
 
 import sys
-
-TYPE_CHECKING = False  # importing typing costs more than all of this package
-if TYPE_CHECKING:
-    from collections.abc import Callable
-    from types import FrameType
-    from typing import Any
+from collections.abc import Callable
+from types import FrameType
+from typing import Any
 
 
 class UnlessRegistered(property):
