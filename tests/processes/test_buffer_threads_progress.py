@@ -3,7 +3,6 @@
 These tests are most demanding on free-threaded Python, where the compiled calls of several threads overlap.
 """
 
-import gc
 from contextlib import suppress
 from functools import partial
 from itertools import groupby
@@ -75,18 +74,7 @@ def test_drop_oldest_never_rejects(calls):
     assert adds_up(buffer)
 
 
-@pytest.fixture
-def idle_collector():
-    """Keep Hypothesis's entry in ``gc.callbacks`` and the finalisers of earlier tests from running.
-
-    On Python 3.11, they can make a batch start again. ``docs/limits/order.md`` states that limit.
-    """
-    gc.disable()
-    yield
-    gc.enable()
-
-
-def test_a_large_push_many_does_not_starve(idle_collector):
+def test_a_large_push_many_does_not_starve():
     """Each attempt issues new timestamps, so their number shows how often the call has started again."""
     clock = Clock(source=ManualSource(start_us=NOW_US))
     buffer = EventBuffer(2_000_000, clock=clock)
