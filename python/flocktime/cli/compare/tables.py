@@ -77,7 +77,7 @@ class ResultTable:
         if not rows:
             raise CommandError(
                 f"{self.name} has no progress in flocktime_progress, so Table.follow has not written it. Pass a table of "
-                "follow, and not a view. If you have renamed the table, also rename its rows in both flocktime_ tables"
+                "follow, and not a view. If you have renamed the table, also rename its rows in the flocktime_ tables"
             )
         for number, complete_until, idle_until, updated_at, records, bad, details in rows:
             try:
