@@ -1,6 +1,5 @@
 """Hosts and containers on one Ethernet. Each is a network and a mount namespace, in which the threads of its member run."""
 
-import ctypes
 import logging
 import os
 import subprocess
@@ -18,7 +17,6 @@ from tests.networks.name_server import NameServer
 KEY = new_key()
 ROUND = 0.03
 NAME_SERVER = "10.0.0.254"
-CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 
 
 def names(hosts):
@@ -31,9 +29,7 @@ def _shell(script):
 
 
 def _enter_new_namespaces():
-    libc = ctypes.CDLL(None, use_errno=True)  # os.unshare needs Python 3.12
-    if libc.unshare(CLONE_NEWNS | CLONE_NEWNET) != 0:
-        raise OSError(ctypes.get_errno(), "cannot create namespaces")
+    os.unshare(os.CLONE_NEWNS | os.CLONE_NEWNET)
 
 
 class Network:

@@ -12,7 +12,7 @@ import pytest
 import redis.asyncio
 
 import flocktime.stream as fs
-from flocktime.stream.redis import _steps, results, results_async
+from flocktime.stream.redis import results, results_async
 from tests.redis_streams.collecting import CHECKPOINT, COUNT, PAST, PATIENCE_S, fill, set_constants
 
 pytestmark = pytest.mark.processes
@@ -181,21 +181,6 @@ def test_a_new_loop_begins_with_the_unacknowledged_pane(server, client, monkeypa
             return list(islice(panes, 3))
 
     assert [pane.start.second for pane in take() + take()] == [0, 1, 2, 2, 3, 4]
-
-
-def test_a_cancellation_that_the_client_swallows_still_ends_the_loop():
-    """``asyncio.wait_for`` of Python 3.11 does that if the reply arrives at the same moment."""
-
-    async def swallow():
-        asyncio.current_task().cancel()
-        with pytest.raises(asyncio.CancelledError):
-            await asyncio.sleep(0)
-
-    async def main():
-        return [pane async for pane in _steps.perform_async(_steps.awaited(swallow()), iter(()))]
-
-    with pytest.raises(asyncio.CancelledError):
-        asyncio.run(main())
 
 
 def test_a_query_that_began_on_an_emptied_stream_omits_no_later_window(client, collect):

@@ -17,7 +17,6 @@ SHARED_MEMORY = Path("/dev/shm")
 HOME = SHARED_MEMORY / "trial"
 PAGE = HOME / "page"
 
-CLONE_NEWNS, CLONE_NEWNET = 0x20000, 0x40000000
 MS_BIND, MS_REC, MS_PRIVATE = 0x1000, 0x4000, 0x40000
 PR_SET_CHILD_SUBREAPER = 36
 SIOCSIFFLAGS, IFF_UP = 0x8914, 1
@@ -37,7 +36,7 @@ def _call_libc(name: str, *arguments: object) -> None:
 
 
 def _isolate() -> None:
-    _call_libc("unshare", CLONE_NEWNS | CLONE_NEWNET)
+    os.unshare(os.CLONE_NEWNS | os.CLONE_NEWNET)
     _call_libc("mount", None, b"/", None, MS_REC | MS_PRIVATE, None)
     _call_libc("mount", b"tmpfs", bytes(SHARED_MEMORY), b"tmpfs", 0, None)
     HOME.mkdir()

@@ -3,7 +3,7 @@
 from __future__ import annotations
 
 import copy
-import operator
+import ctypes
 import pickle
 import re
 import weakref
@@ -13,7 +13,6 @@ from typing import Any
 
 import pytest
 
-import flocktime
 from flocktime import Clock, EventBuffer, InvalidTimestamp, Timestamp
 from flocktime._common.arguments import integer, seconds
 from flocktime.testing import ManualSource
@@ -197,7 +196,7 @@ def test_an_argument_without_a_name_is_answered_with_the_right_call() -> None:
 @needs_compiled_backend
 @pytest.mark.parametrize("create", [Clock, lambda **options: Clock.open("unused", **options)])
 def test_a_misspelt_argument_is_answered_with_the_right_name(create: Any) -> None:
-    """As by the commands. For functions in Python, the interpreter does this since version 3.13."""
+    """As by the commands. For functions in Python, the interpreter does this."""
     for wrong, hint in (("nmae", "; did you mean name?"), ("colour", "")):
         with pytest.raises(TypeError, match=rf"got an unexpected keyword argument '{wrong}'{re.escape(hint)}$"):
             create(**{wrong: 1})
@@ -280,7 +279,8 @@ def test_settings_that_are_still_text_are_shown() -> None:
 
 
 def test_the_options_of_a_compiled_caller_stay_unchanged() -> None:
-    """Like a program built with Nuitka, ``methodcaller`` of Python 3.11 passes its own dictionary to each call."""
-    create = operator.methodcaller("Clock", node=7, epoch=2)
-    clocks = [create(flocktime), create(flocktime)]
-    assert [(clock.node, clock.epoch) for clock in clocks] == [(7, 2), (7, 2)]
+    """A program built with Nuitka passes its own dictionary to each call, whereas the interpreter passes a copy."""
+    call = ctypes.PYFUNCTYPE(*[ctypes.py_object] * 4)(("PyObject_Call", ctypes.pythonapi))
+    options = {"node": 7, "epoch": 2}
+    assert call(Clock, (), options).node == 7
+    assert options == {"node": 7, "epoch": 2}

@@ -130,7 +130,7 @@ def test_a_clock_that_starts_in_1970() -> None:
 
 @pytest.mark.skipif(sys.platform != "win32", reason="only Windows has a coarse wall clock")
 def test_the_steps_of_a_coarse_clock_are_no_jumps() -> None:
-    """Before Python 3.13, ``time.time_ns`` of Windows is up to 15.6 ms behind, which is more than the threshold for a jump."""
+    """The coarse clock of Windows is up to 15.6 ms behind, which is more than the threshold for a jump."""
     behind_ns = iter([0, 15_600_000, 0, 15_600_000])
     clock = Clock(source=lambda: time.time_ns() - next(behind_ns))
     for _ in range(4):

@@ -30,7 +30,7 @@ SECRET = "A" * 22  # sixteen bytes of zero
         ({"listen": "udp://0.0.0.0:1"}, ValueError, "not URLs, got 'udp://0.0.0.0:1'"),
         ({"peers": "host:1"}, TypeError, "not a single one"),
         ({"peers": [1]}, TypeError, "not int"),
-        ({"peer": ["host:1"]}, TypeError, "unexpected keyword argument 'peer'; did you mean peers"),
+        ({"peer": ["host:1"]}, TypeError, "unexpected keyword argument 'peer'. Did you mean 'peers'"),
         ({"peers": lambda: 1 // 0}, ValueError, "ZeroDivisionError"),
         ({"peers": lambda: "host:1"}, ValueError, "not a single one"),
         ({"peers": lambda: ["nowhere"]}, ValueError, "nowhere"),

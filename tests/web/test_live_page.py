@@ -3,13 +3,9 @@
 from __future__ import annotations
 
 import asyncio
-import gc
 import socket
-import sys
 import threading
-import tracemalloc
 from contextlib import ExitStack
-from functools import partial
 from typing import Any
 from unittest.mock import AsyncMock
 
@@ -150,38 +146,6 @@ def test_a_reader_that_leaves() -> None:
             request_events(server, reader, receive_buffer=4096)
             until(lambda: are_stopped(server, 1))
         until(lambda: not server.server_state.tasks)
-
-
-def memory_of_stopped_readers() -> int:
-    """How much more memory a server needs for a hundred of them than for one, in bytes, beside sockets and transports."""
-    buffer, feed = EventBuffer(10_000), EventFeed()
-    buffer.push_many(["x" * 100] * 10_000)
-    feed.publish(buffer.drain())
-    page = LivePage(feed=feed, private_only=True)
-    _, hundred, one = (_memory(page, readers) for readers in (1, 100, 1))  # the first also counts what is needed once
-    return hundred - one
-
-
-def _memory(page: LivePage, readers: int) -> int:
-    with ExitStack() as stack:
-        server = stack.enter_context(served(page, send_buffer=4096))
-        sockets = [stack.enter_context(socket.socket()) for _ in range(readers)]  # not the server's, so not counted
-        gc.collect()
-        tracemalloc.start()
-        stack.callback(tracemalloc.stop)
-        for number, reader in enumerate(sockets, 1):  # a busy machine cannot serve them all within one timeout
-            request_events(server, reader, receive_buffer=4096)
-            until(partial(are_stopped, server, number))
-        gc.collect()
-        transports = ("*/socket.py", "*/selectors.py", "*/asyncio/selector_events.py", "*/asyncio/trsock.py")
-        filters = [tracemalloc.Filter(False, file) for file in transports]
-        return sum(trace.size for trace in tracemalloc.take_snapshot().filter_traces(filters).traces)
-
-
-@pytest.mark.skipif(sys.version_info >= (3, 12), reason="transports keep memory that the HTTP parser has allocated")
-def test_readers_that_stop_hold_no_events() -> None:
-    """A hundred of them need less than 20 kB each, most of it for uvicorn. The benchmark has the exact bar."""
-    assert memory_of_stopped_readers() < 2_000_000
 
 
 @pytest.mark.parametrize(

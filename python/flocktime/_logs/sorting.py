@@ -6,10 +6,10 @@ A run keeps growing as long as new lines sort after its last line. Logs are near
 from __future__ import annotations
 
 from bisect import bisect_left, bisect_right
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import ExitStack
 from functools import partial
-from itertools import pairwise
+from itertools import batched, pairwise
 from tempfile import TemporaryFile
 from typing import IO, Final, Self
 
@@ -76,8 +76,8 @@ class Sorter:
             if len(runs) <= self._max_runs:
                 break
             self._file, self._starts = self._new_file(), []
-            for first in range(0, len(runs), self._max_runs):
-                for batch in self._merged(file, runs[first : first + self._max_runs]):
+            for group in batched(runs, self._max_runs):
+                for batch in self._merged(file, group):
                     self._write(batch)
             file.close()
         yield from self._merged(file, runs)
@@ -95,7 +95,7 @@ class Sorter:
     def _new_file(self) -> IO[bytes]:
         return self._files.enter_context(TemporaryFile())
 
-    def _merged(self, file: IO[bytes], spans: list[tuple[int, int]]) -> Iterator[bytes]:
+    def _merged(self, file: IO[bytes], spans: Iterable[tuple[int, int]]) -> Iterator[bytes]:
         """Merge the runs at the byte ranges ``spans``.
 
         Each step finds the window with the smallest last key, takes the lines up to that key from all windows, and sorts them.

@@ -9,7 +9,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 
-# For Windows, where ``time.monotonic_ns`` has steps of 15.6 ms before Python 3.13. freezegun does not look into tuples.
+# For Windows, which has no ``clock_gettime``. freezegun does not look into tuples.
 _os_monotonic_ns = (time.perf_counter_ns,)
 _has_clock_gettime = hasattr(time, "clock_gettime_ns")
 

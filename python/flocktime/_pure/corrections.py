@@ -132,7 +132,7 @@ def _gate(values: Sequence[float], narrowest: float, widest: float, *, reach: fl
 
 def _mean(values: Sequence[float], middle: float, gate: float) -> float:
     """Return the mean of the values that are within ``gate`` of ``middle``. ``middle`` must be one of the values."""
-    total, count = 0.0, 0  # avoid sum(), because its rounding of floats changed in Python 3.12
+    total, count = 0.0, 0  # sum() compensates for rounding errors, and would differ from the compiled backend
     for value in values:
         if abs(value - middle) <= gate:
             total += value - middle

@@ -10,12 +10,9 @@ from flocktime._backend import EventBuffer as BackendBuffer
 if TYPE_CHECKING:
     from datetime import timedelta
 
-    # `typing.TypeVar` has no `default` before Python 3.13, so use this backport, which type checkers bundle.
-    import typing_extensions
-
     from flocktime._backend import Timestamp
 
-    Event = typing_extensions.TypeVar("Event", default=Any)
+    Event = TypeVar("Event", default=Any)
 
     class TypedBuffer(BackendBuffer, Generic[Event]):
         """The backend's methods that take or return events."""
@@ -27,7 +24,7 @@ if TYPE_CHECKING:
         def drain(self, max: int | None = None) -> list[tuple[Timestamp, Event]]: ...
 
 else:
-    Event = TypeVar("Event")
+    Event = TypeVar("Event")  # The benchmarks run on Python 3.12, which has no ``default``.
 
     class TypedBuffer(BackendBuffer):
         """Subscriptable like ``queue.Queue``. Deriving from ``Generic`` would break ``class Mine(Generic[T], EventBuffer)``."""

@@ -6,30 +6,16 @@ import hashlib
 import secrets
 import socket
 import sys
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from datetime import timedelta
-from functools import wraps
 from pathlib import Path
 
 from flocktime._backend import FlockMember
 from flocktime._common.arguments import checked_str as check_str
-from flocktime._common.arguments import seconds, similar
+from flocktime._common.arguments import seconds
 from flocktime._common.errors import short_repr
 from flocktime._process.log import logger
 from flocktime.flock._keys import hide_secrets
-
-
-def with_known_names[**Arguments](create: Callable[Arguments, None]) -> Callable[Arguments, None]:
-    """Let the error about a misspelt argument name the right one, as for a ``Clock``. Python does it since version 3.13."""
-
-    @wraps(create)
-    def checked(*arguments: Arguments.args, **options: Arguments.kwargs) -> None:
-        known = create.__annotations__.keys() - {"return"}
-        for name in options.keys() - known:
-            raise TypeError(f"Flock() got an unexpected keyword argument '{name}'{similar(name, known)}")
-        create(*arguments, **options)
-
-    return checked
 
 
 def text(name: str, value: str | None) -> str | None:

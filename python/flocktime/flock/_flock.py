@@ -14,7 +14,7 @@ from flocktime._common.arguments import checked_str, header_text, integer, secon
 from flocktime._common.errors import FlockError, InvalidKey, file_path
 from flocktime._common.lease_lead import wait_out_lead
 from flocktime._process.monotonic import monotonic
-from flocktime.flock._arguments import anchor_ns, flag, identity, listen_address, peer_names, text, with_known_names
+from flocktime.flock._arguments import anchor_ns, flag, identity, listen_address, peer_names, text
 from flocktime.flock._first_use import OFFSETS_S, wait_if_ahead
 from flocktime.flock._keys import decoded_keys
 from flocktime.flock._lifetime import RunningMember, stop_dropped_members
@@ -111,7 +111,6 @@ class Flock(Single):
     _logs_problems = True
     _stops_dropped_members = True
 
-    @with_known_names
     def __init__(
         self,
         listen: str | None = None,

@@ -5,7 +5,6 @@ Needs root and the program ``ip``. The network of the machine does not change.
 
 from __future__ import annotations
 
-import ctypes
 import os
 import shutil
 import subprocess
@@ -22,7 +21,6 @@ __all__ = ["Hosts", "available", "own_loopback"]
 #: In the first namespace: two switches and the cable between them.
 SWITCHES = ("left", "right")
 CABLE = ("cable-l", "cable-r")
-CLONE_NEWNET = 0x4000_0000
 
 
 def available() -> str | None:
@@ -41,16 +39,13 @@ def available() -> str | None:
 @contextmanager
 def own_loopback() -> Iterator[None]:
     """Move this thread, and the processes that it starts, into a new network namespace that has only a loopback device."""
-    libc = ctypes.CDLL(None, use_errno=True)  # os.unshare needs Python 3.12
     with Path("/proc/thread-self/ns/net").open("rb") as before:
-        if libc.unshare(CLONE_NEWNET) != 0:
-            raise HarnessError(f"cannot create a network namespace: {os.strerror(ctypes.get_errno())}")
+        os.unshare(os.CLONE_NEWNET)
         try:
             _ip("link", "set", "lo", "up")
             yield
         finally:
-            if libc.setns(before.fileno(), CLONE_NEWNET) != 0:
-                raise HarnessError(f"cannot leave the network namespace: {os.strerror(ctypes.get_errno())}")
+            os.setns(before, os.CLONE_NEWNET)
 
 
 class Hosts:

@@ -369,7 +369,7 @@ class EventBufferHandler(_Handler):
         """Filter and emit a record. This takes no lock, because ``close`` waits for a thread that may itself log."""
         passed = self.filter(record)
         if passed:
-            self.emit(passed if isinstance(passed, logging.LogRecord) else record)  # a record since Python 3.12
+            self.emit(passed if isinstance(passed, logging.LogRecord) else record)  # A filter may replace the record.
         return bool(passed)
 
     def emit(self, record: logging.LogRecord) -> None:
