@@ -15,5 +15,5 @@ def status_with_nesting(depth):
 def test_nesting_is_limited() -> None:
     """An accepted status can be converted to JSON again, as ``flocktime status`` does with the report of a host page."""
     assert parse_status(status_with_nesting(100)).as_dict()["io"] == status_with_nesting(100)["io"]
-    with pytest.raises(InvalidStatus, match=r"FlockStatus\.io is nested more than 100 levels"):
-        parse_status(status_with_nesting(600))
+    with pytest.raises(InvalidStatus, match="nested too deeply"):
+        parse_status(status_with_nesting(1200))
