@@ -201,16 +201,14 @@ func TestConcurrentUse(t *testing.T) {
 	var seen sync.Map
 	var group sync.WaitGroup
 	for range 8 {
-		group.Add(1)
-		go func() {
-			defer group.Done()
+		group.Go(func() {
 			for range 2000 {
 				header := http.Header{}
 				clock.Inject(header)
 				_, repeated := seen.LoadOrStore(clock.Extract(header, "test"), true)
 				equal(t, "repeated", repeated, false)
 			}
-		}()
+		})
 	}
 	group.Wait()
 }
