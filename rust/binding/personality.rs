@@ -25,7 +25,7 @@ pub(crate) fn configure(out: &Path) {
         }
         Err(error) => println!(
             "cargo::warning=cannot find Rust's personality function: {error}. With this build, a process can abort at exit if \
-             a daemon thread is calling flocktime. Use Python 3.14 or newer, or build with Rust 1.95 and without RUSTFLAGS."
+             a daemon thread is calling flocktime. Use Python 3.14 or newer, or build with Rust 1.100 and without RUSTFLAGS."
         ),
     }
 }
