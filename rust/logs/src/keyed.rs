@@ -8,8 +8,8 @@ use crate::{KEY, NO_KEY, lines};
 pub fn keyed_lines(block: &[u8], column: &[u8], first: &[u8], prefix: &[u8]) -> Vec<u8> {
     let mut keyed = Vec::with_capacity(block.len() + 1 + column.len() / KEY * (KEY + prefix.len()));
     let mut latest = first;
-    for (line, key) in lines(block).zip(column.chunks_exact(KEY)) {
-        if key != NO_KEY {
+    for (line, key) in lines(block).zip(column.as_chunks::<KEY>().0) {
+        if *key != NO_KEY {
             latest = key;
         }
         for part in [latest, prefix, line, b"\n"] {

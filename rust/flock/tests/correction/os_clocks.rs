@@ -18,9 +18,9 @@ fn wrong(offsets_ns: &[f64], utc_ns: Option<f64>) -> Vec<usize> {
 fn a_majority_decides() {
     assert_eq!(wrong(&[0.0, 1e8, -1e8, 2e9], None), [3]);
     assert_eq!(wrong(&[0.0, 1e8, -1e8, 2e9], Some(-2e9)), [3]);
-    assert!(wrong(&[0.0, 1e8, -1e8, 2e9], Some(1.9e9)).is_empty());
-    assert!(wrong(&[0.0, 1e8, 2e9], None).is_empty());
-    assert!(wrong(&[0.0, 1e8, 2e9, 2e9], None).is_empty());
+    assert_eq!(wrong(&[0.0, 1e8, -1e8, 2e9], Some(1.9e9)), []);
+    assert_eq!(wrong(&[0.0, 1e8, 2e9], None), []);
+    assert_eq!(wrong(&[0.0, 1e8, 2e9, 2e9], None), []);
 }
 
 /// OS clocks are judged against each other, wherever the flock's time is. One that agrees with the flock is not accused.
@@ -28,7 +28,7 @@ fn a_majority_decides() {
 fn the_flock_need_not_be_near() {
     assert_eq!(wrong(&[8e8, 8e8, 8e8, 3.6e12], None), [3]);
     assert_eq!(wrong(&[-120e9, -120e9, -120e9, -118e9], None), [3]);
-    assert!(wrong(&[120e9, 120e9, 120e9, 0.0], None).is_empty());
+    assert_eq!(wrong(&[120e9, 120e9, 120e9, 0.0], None), []);
 }
 
 proptest! {

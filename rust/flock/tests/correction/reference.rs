@@ -19,9 +19,9 @@ fn of_hosts(offsets_ns: &[f64]) -> Reference {
 /// The distance is zero within the middle third, and otherwise leads to its nearer end.
 #[test]
 fn the_middle_third_counts() {
-    assert!(of_hosts(&[-9e6, -8e6, -1e6, 2e6, 8e6, 9e6]).distance_ns == 0.0);
-    assert!(of_hosts(&[-9e6, -8e6, 3e6, 4e6, 8e6, 9e6]).distance_ns == 3e6);
-    assert!(of_hosts(&[-9e6, -8e6, -4e6, -3e6, 8e6, 9e6]).distance_ns == -3e6);
+    assert_eq!(of_hosts(&[-9e6, -8e6, -1e6, 2e6, 8e6, 9e6]).distance_ns, 0.0);
+    assert_eq!(of_hosts(&[-9e6, -8e6, 3e6, 4e6, 8e6, 9e6]).distance_ns, 3e6);
+    assert_eq!(of_hosts(&[-9e6, -8e6, -4e6, -3e6, 8e6, 9e6]).distance_ns, -3e6);
 }
 
 /// Neither one host with most members nor most hosts with few members pull the flock away.
@@ -30,8 +30,8 @@ fn of_two_majorities_the_nearer_one_counts() {
     let large_host = |offset_ns, others_ns| {
         of_members(&[(0, offset_ns), (0, offset_ns), (0, offset_ns), (0, offset_ns), (1, others_ns), (2, others_ns)])
     };
-    assert!(large_host(HOUR_NS, 1e6).distance_ns == 1e6);
-    assert!(large_host(1e6, HOUR_NS).distance_ns == 1e6);
+    assert_eq!(large_host(HOUR_NS, 1e6).distance_ns, 1e6);
+    assert_eq!(large_host(1e6, HOUR_NS).distance_ns, 1e6);
     assert_eq!(large_host(0.0, 0.0).hosts, 3);
 }
 

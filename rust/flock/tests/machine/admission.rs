@@ -354,9 +354,9 @@ fn the_key_alone_does_not_allow_to_impersonate() {
 fn a_flood_of_replays_does_not_exclude_new_members() {
     let mut cluster = TestCluster::new(&scattered(5), 117, |_, _| {});
     cluster.members[4].running = false;
-    for place in 0..4 {
+    for (place, member) in cluster.members[..4].iter_mut().enumerate() {
         let others: Vec<_> = (0..4).filter(|&other| other != place).map(address).collect();
-        cluster.members[place].machine.set_peers(&others);
+        member.machine.set_peers(&others);
     }
     cluster.run(30.0);
     let request = cluster.delivered.iter().find(|(_, _, bytes)| bytes[4] == 1).unwrap().2.clone();
@@ -440,11 +440,11 @@ fn its_own_address_is_asked_once() {
             cluster.run(15.0);
             tell_of_all(&mut cluster);
         }
-        for place in 0..count {
-            let counters = cluster.members[place].counters();
+        for (place, member) in cluster.members[..count].iter().enumerate() {
+            let counters = member.counters();
             assert_eq!((counters.own_addresses, counters.own), (1, 1), "{counters:?}");
-            assert!(!cluster.members[place].remembers(address(place)));
-            assert_eq!(cluster.members[place].report().peers.len(), count - 1);
+            assert!(!member.remembers(address(place)));
+            assert_eq!(member.report().peers.len(), count - 1);
         }
         let state = if count == 1 { State::Alone } else { State::Synchronised };
         cluster.expect(0..count, state);

@@ -38,8 +38,8 @@ fn a_member_that_swings() {
     });
     let (cluster, worst) = with_faulty(6, 64, swing);
     assert!(worst < 75_000, "{worst} ns");
-    for place in 0..5 {
-        assert_eq!(cluster.members[place].wrong_nodes(), [6]);
+    for member in &cluster.members[..5] {
+        assert_eq!(member.wrong_nodes(), [6]);
     }
 }
 
@@ -56,18 +56,17 @@ fn a_member_in_2051_with_new_ids() {
                 (packet.state, packet.synchronised_once) = (State::Synchronised, true);
             }));
             cluster.run(period);
-            for place in 0..4 {
-                let voted = cluster.members[place].voters().iter().filter(|peer| peer.node >= Some(1000)).count();
+            for member in &cluster.members[..4] {
+                let voted = member.voters().iter().filter(|peer| peer.node >= Some(1000)).count();
                 assert!(voted <= 1, "{voted} votes");
-                accused =
-                    accused.max(cluster.members[place].wrong_nodes().iter().filter(|&&node| node >= 1000).count());
+                accused = accused.max(member.wrong_nodes().iter().filter(|&&node| node >= 1000).count());
             }
         }
         cluster.expect(0..4, State::Synchronised);
         cluster.expect_skew_below(75_000, 0..4);
         assert_eq!(accused, 1, "period {period}");
-        for place in 0..4 {
-            assert!(cluster.members[place].wrong_nodes().iter().all(|&node| node >= 1000));
+        for member in &cluster.members[..4] {
+            assert!(member.wrong_nodes().iter().all(|&node| node >= 1000));
         }
     }
 }
@@ -77,13 +76,13 @@ fn a_member_in_2051_with_new_ids() {
 fn a_member_with_new_addresses() {
     let starts = 10;
     let mut cluster = TestCluster::new(&scattered(5 + starts), 67, |_, _| {});
-    for place in 5..5 + starts {
-        cluster.members[place].running = false;
+    for member in &mut cluster.members[5..5 + starts] {
+        member.running = false;
     }
     let known: Vec<_> = (0..5).map(address).collect();
-    for place in 0..5 + starts {
+    for (place, member) in cluster.members[..5 + starts].iter_mut().enumerate() {
         let others: Vec<_> = known.iter().copied().filter(|&other| other != address(place)).collect();
-        cluster.members[place].machine.set_peers(&others);
+        member.machine.set_peers(&others);
     }
     cluster.run(40.0);
     for place in 5..5 + starts {
@@ -95,8 +94,8 @@ fn a_member_with_new_addresses() {
         cluster.members[place].machine.set_peers(&known);
         for _ in 0..3 {
             cluster.run(1.0);
-            for correct in 0..5 {
-                let voted = cluster.members[correct].voters().iter().filter(|peer| peer.node > Some(5)).count();
+            for (correct, member) in cluster.members[..5].iter().enumerate() {
+                let voted = member.voters().iter().filter(|peer| peer.node > Some(5)).count();
                 assert!(voted <= 1, "{voted} votes at member {correct}");
             }
         }
@@ -109,8 +108,8 @@ fn a_member_with_new_addresses() {
 #[test]
 fn early_claims_to_be_synchronised() {
     let mut cluster = TestCluster::new(&scattered(11), 68, |_, _| {});
-    for place in 8..11 {
-        cluster.members[place].change = Some(Box::new(|packet, _| {
+    for member in &mut cluster.members[8..11] {
+        member.change = Some(Box::new(|packet, _| {
             packet.tx_l_ns += HOUR;
             (packet.state, packet.synchronised_once) = (State::Synchronised, true);
         }));
@@ -137,8 +136,8 @@ fn a_member_with_a_wrong_os_clock() {
         cluster.run(if set_after_s == 0.0 { 18.0 } else { 30.0 }); // the first rounds are short
         cluster.expect(0..count, State::Synchronised);
         cluster.expect_skew_below(200_000, 0..count);
-        for place in 0..count {
-            let (member, is_wrong) = (&cluster.members[place], place == 2);
+        for (place, member) in cluster.members[..count].iter().enumerate() {
+            let is_wrong = place == 2;
             assert_eq!(member.report().suspects_itself, is_wrong, "member {place}");
             assert_eq!(member.wrong_nodes(), if is_wrong { vec![] } else { vec![3] }, "member {place}");
             for peer in member.machine.wrong_peers() {

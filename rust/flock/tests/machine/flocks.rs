@@ -102,8 +102,8 @@ fn the_drift_limit_follows_the_error() {
         let wanted = (report.error_ns * 10).max(2 * late_ns).max(5_000_000) / 1000;
         assert!((5_000..50_000).contains(&limit) && limit == wanted, "{limit} us");
     }
-    for place in 1..5 {
-        cluster.members[place].running = false;
+    for member in &mut cluster.members[1..5] {
+        member.running = false;
     }
     cluster.run(40.0);
     let guidance = cluster.members[0].machine.guidance();
@@ -296,11 +296,11 @@ fn a_minority_ahead_is_degraded() {
 fn degraded_members_recover_without_their_quorum() {
     let mut cluster = meet(96, (3, 5), -10_000_000_000, 30.0);
     cluster.expect(0..3, State::Degraded);
-    for place in 3..8 {
-        cluster.members[place].running = false;
+    for member in &mut cluster.members[3..8] {
+        member.running = false;
     }
-    for place in 0..3 {
-        cluster.members[place].may_go_back = true; // its own clock continues with the time that it has shown
+    for member in &mut cluster.members[..3] {
+        member.may_go_back = true; // its own clock continues with the time that it has shown
     }
     cluster.run(90.0);
     cluster.expect(0..3, State::Synchronised);

@@ -116,8 +116,8 @@ fn an_origin_counts_once() {
 #[test]
 fn a_wrong_clock_does_not_count() {
     let mut cluster = anchored(8, &[(5, 0)], 1_000_000, 254);
-    for place in 6..8 {
-        cluster.members[place].change = Some(Box::new(|packet, _| {
+    for member in &mut cluster.members[6..8] {
+        member.change = Some(Box::new(|packet, _| {
             packet.tx_l_ns += HOUR;
             packet.anchor = Some(Anchor { offset_ns: 0, error_ns: 1_000_000, hops: 0 });
         }));

@@ -229,6 +229,6 @@ fn a_panic_is_reported() {
     assert_eq!(report.status, Status::Failed { reason: "broken clock".to_owned() });
     assert_eq!((report.flock, report.io.listening), (None, false));
     assert_eq!(member.rotate(keyring(1)), Err(MemberError::Unavailable(report.status)));
-    assert!(member.wait_state(1_000, TIMEOUT).is_empty());
+    assert_eq!(member.wait_state(1_000, TIMEOUT), []);
     member.stop();
 }
