@@ -13,8 +13,9 @@ from contextlib import suppress
 
 import pytest
 
-from flocktime.cli._shared.tcp import Address, DeadlineReader, DeadlineWriter
+from flocktime.cli._shared.tcp import Address
 from flocktime.cli.node import server as module
+from flocktime.cli.node.deadlines import DeadlineReader, DeadlineWriter
 from flocktime.cli.node.server import StatusServer
 from flocktime.events._waiting import Deadline
 from flocktime.flock import Flock, FlockStatus

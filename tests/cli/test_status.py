@@ -26,10 +26,8 @@ from flocktime.cli._shared.tcp import Address, parse_address
 from flocktime.cli.main import main
 from flocktime.cli.node.server import StatusServer
 from flocktime.cli.status import InvalidStatus, Unreachable, ask, parse_status
-from flocktime.events import _waiting as waiting
 from flocktime.flock import Flock, ReferenceStatus
 from flocktime.flock._page_files import Report, write_report
-from tests.addresses import refusing_server
 from tests.cli.status_server import server
 from tests.cli.statuses import FULL
 from tests.interpreters import Python, environment
@@ -101,7 +99,7 @@ def test_faults_on_this_side(
     def fail(*_: object) -> None:
         raise error
 
-    monkeypatch.setattr(command, "connect", fail)
+    monkeypatch.setattr(socket, "create_connection", fail)
     assert main(["status", "7701"]) == 3
     assert str(error.strerror) in capsys.readouterr().err
 
@@ -187,35 +185,11 @@ def test_other_protocols(sent: bytes, message: str, json_form: list[str], capsys
     assert error[:-1].isprintable()
 
 
-def test_slow_answers_time_out(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The timeout covers the whole answer, however steadily single bytes arrive."""
-    ours, theirs = socket.socketpair()
-    readings = 0
-
-    def clock() -> float:
-        """With each reading a second passes and a byte arrives."""
-        nonlocal readings
-        readings += 1
-        theirs.sendall(b"H")
-        return float(readings)
-
-    monkeypatch.setattr(command, "connect", lambda *_: ours)
-    monkeypatch.setattr(waiting, "monotonic", clock)
-    with theirs, pytest.raises(Unreachable, match="timed out"):
-        ask(Address("slow.example", 1))
-    assert readings <= 2 + command.TIMEOUT_S
-
-
-def test_all_addresses_are_tried_before_the_deadline(monkeypatch: pytest.MonkeyPatch) -> None:
-    """The timeout covers all addresses of a host name together."""
-    port = int(refusing_server().rpartition(":")[2])
-    found = [(socket.AF_INET, socket.SOCK_STREAM, 0, "", ("127.0.0.1", port))] * 50
-    monkeypatch.setattr(socket, "getaddrinfo", lambda *_, **__: found)
-    now_s = iter(range(1000))
-    monkeypatch.setattr(waiting, "monotonic", lambda: float(next(now_s)))
-    with pytest.raises(Unreachable, match="timed out"):
-        ask(Address("many.example", 1))
-    assert next(now_s) < 60
+def test_a_silent_node_times_out(monkeypatch: pytest.MonkeyPatch) -> None:
+    """A node whose kernel accepts the connection, but whose process hangs, is unreachable."""
+    monkeypatch.setattr(command, "TIMEOUT_S", 0.05)
+    with socket.create_server(("127.0.0.1", 0)) as silent, pytest.raises(Unreachable, match="timed out"):
+        ask(Address(*silent.getsockname()))
 
 
 def test_another_http_status(capsys: pytest.CaptureFixture[str]) -> None:

@@ -13,7 +13,7 @@ import pytest
 import time_machine
 
 from flocktime import Clock, EventBuffer, NotReady, WaitTimeout
-from flocktime.cli._shared.tcp import DeadlineReader
+from flocktime.cli.node.deadlines import DeadlineReader
 from flocktime.events import BufferEmpty, BufferFull
 from flocktime.events._waiting import Deadline, take
 from flocktime.flock import Flock

@@ -13,7 +13,8 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import TCPServer, ThreadingMixIn
 from typing import Any, Final
 
-from flocktime.cli._shared.tcp import Address, DeadlineReader, DeadlineWriter
+from flocktime.cli._shared.tcp import Address
+from flocktime.cli.node.deadlines import DeadlineReader, DeadlineWriter
 from flocktime.events._waiting import Deadline
 from flocktime.flock import Flock
 from flocktime.flock._metrics import as_text
