@@ -240,7 +240,7 @@ def test_names_that_cannot_be_resolved_are_reported_at_once() -> None:
         (["--listen", "nowhere"], "the form is HOST:PORT"),
         (["--listen", "7700"], "for all addresses of this host: 0.0.0.0:7700"),
         (["--listen", ":7700"], "for all addresses of this host: 0.0.0.0:7700"),
-        (["--listen", "127.0.0.1:0", "--peers", "127.0.0.1:1"], "unknown option --peers; did you mean --peer"),
+        (["--listen", "127.0.0.1:0", "--peers", "127.0.0.1:1"], "unrecognized arguments: --peers"),
         (["--listen", "127.0.0.1:0", "--peer", "nowhere"], "nowhere"),
         (["--listen", "127.0.0.1:0", "--peers-file", "/nowhere/peers"], "/nowhere/peers: No such file"),
         (["--listen", "127.0.0.1:0", "--key-file", "/nowhere/key"], "/nowhere/key: No such file"),

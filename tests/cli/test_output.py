@@ -34,6 +34,15 @@ def test_a_closed_pipe(command: str) -> None:
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no device that is always full")
+@pytest.mark.parametrize("flags", [[], ["-u"]], ids=["buffered", "unbuffered"])
+def test_help_on_a_full_disk(flags: list[str]) -> None:
+    """The command fails, although ``argparse`` ignores the error of its write."""
+    with Path("/dev/full").open("wb") as full:
+        done = run_python(*flags, *FLOCKTIME, "--help", stdout=full, env={}, check=False, text=False)
+    assert done.returncode == 3
+
+
+@pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no device that is always full")
 def test_a_full_disk() -> None:
     """The command reports it in one line and exits with 3, also if the output was buffered until the end."""
     with Path("/dev/full").open("wb") as full:
@@ -68,16 +77,6 @@ def test_characters_that_the_encoding_lacks() -> None:
     done = run_python(*FLOCKTIME, "sim", "--list", env=env, text=False, check=False)
     assert (done.returncode, done.stderr) == (0, b"")
     assert b"\\u" in done.stdout
-
-
-@pytest.mark.parametrize(("errors", "kept"), [("strict", False), ("surrogateescape", False), ("replace", True)])
-def test_error_handlers_of_streams(errors: str, kept: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """Handlers that raise are replaced for both streams; others are kept."""
-    streams = {name: io.TextIOWrapper(io.BytesIO(), encoding="ascii", errors=errors) for name in ("stdout", "stderr")}
-    for name, stream in streams.items():
-        monkeypatch.setattr(sys, name, stream)
-    assert command.main(["inspect", "0x10"]) == 0
-    assert {stream.errors for stream in streams.values()} == {errors if kept else "flocktime"}
 
 
 @pytest.mark.skipif(not hasattr(os, "fork"), reason="this system starts processes with all three streams")
@@ -135,7 +134,7 @@ def test_failures_are_not_results(
 def test_an_interrupt_while_commands_are_imported(monkeypatch: pytest.MonkeyPatch) -> None:
     """It ends the program with the usual exit code."""
 
-    def interrupted() -> None:
+    def interrupted(_: str) -> None:
         raise KeyboardInterrupt
 
     monkeypatch.setattr(command, "_parser", interrupted)

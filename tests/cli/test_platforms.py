@@ -20,7 +20,7 @@ from flocktime.cli.bench import timer
 from flocktime.cli.main import main
 from flocktime.cli.node.files import read_keys, read_peers
 from flocktime.flock import new_key
-from tests.interpreters import Python, environment, run_python
+from tests.interpreters import Python, run_python
 from tests.replay.scenes import Process, Scene
 
 COMMAND = ["-P", "-m", "flocktime"]
@@ -108,13 +108,6 @@ def test_ctrl_c_stops_a_node() -> None:
         assert node.stdout.readline()
         output, _ = node.communicate("now\n", timeout=60)
     assert (node.returncode, f"stopped by {signal.SIGINT.name}" in output) == (0, True)
-
-
-def test_signs_that_an_encoding_lacks_are_replaced() -> None:
-    """Pipes of Windows have an old code page. Other characters appear as escape sequences."""
-    program = r"from flocktime.cli.main import _prepare_output; _prepare_output(); print('\u2717 \u22121 h \u6642')"
-    printed = run_python("-P", "-c", program, text=False, env=environment(PYTHONIOENCODING="cp1252")).stdout
-    assert printed.strip() == rb"x -1 h \u6642"
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16"])

@@ -12,7 +12,7 @@ DESCRIPTION: Final = "Create the cluster keys with which the members of a flock 
 
 
 def add_arguments(parser: argparse.ArgumentParser) -> None:
-    actions = parser.add_subparsers(dest="action", metavar="ACTION", required=True)
+    actions = parser.add_subparsers(dest="action", required=True)
     new = actions.add_parser(
         "new",
         help="print a new random key",

@@ -69,7 +69,7 @@ def show_tables(run: Run, order: Order, console: Console) -> None:
         table = _table(f"\n{EXAMPLE_TITLE}", *example)
         for row in zip(*(_told(order, positions) for positions in example.values()), strict=True):
             table.add_row(*row)
-        table.caption = "✗ appears to arrive before it was sent\n"
+        table.caption = "x appears to arrive before it was sent\n"
         table.caption_justify = "left"
         console.print(table)
 
@@ -120,7 +120,7 @@ def _services(run: Run, order: Order) -> Table:
     table = _table("Services", "service", "wall clock", "flock", "reported by", "timestamps rejected by")
     for service in plan.services:
         name = service.name
-        clock = duration(service.offset_us, sign=True)
+        clock = duration(service.offset_us, sign=True).replace("\N{MINUS SIGN}", "-")  # Pipes on Windows lack it.
         table.add_row(
             Text(name, "yellow" if name in (plan.runaway, plan.behind) else ""),
             clock + (f", then {JUMP_YEAR}" if name == plan.runaway else ""),
@@ -146,7 +146,7 @@ def _told(order: Order, positions: Sequence[int]) -> list[Text]:
     early = {edge.effect for edge in order.messages if edge.effect in place and place[edge.effect] < place[edge.cause]}
     events = order.events
     indent = "  " if early else ""
-    return [Text(f"✗ {events[at]}", "red") if at in early else Text(f"{indent}{events[at]}") for at in positions]
+    return [Text(f"x {events[at]}", "red") if at in early else Text(f"{indent}{events[at]}") for at in positions]
 
 
 def _counts(judged: Verdict) -> dict[str, int]:
