@@ -258,7 +258,7 @@ def test_replay_points_to_merge(form: str, as_text: Any, tmp_path: Path, capsys:
     """Such a log is no recording of traces."""
     (tmp_path / "log").write_bytes(text_of([FORMATS[form](as_text(at_us(number)), "paid") for number in range(3)]))
     assert main(["replay", str(tmp_path / "log")]) == 2
-    assert "'flocktime merge FILE...'" in capsys.readouterr().err
+    assert "use flocktime merge" in capsys.readouterr().err
 
 
 def test_a_coloured_message_in_the_journal(merge: Merge) -> None:

@@ -159,10 +159,9 @@ def _read(text: Text, pattern: str | None, limits: Limits) -> File:
         return shiviz.read(text, limits, pattern)
     if json_spans.recognises(text):
         return json_spans.read(text, limits)
-    advice = unsupported.advice(text.head)
-    if advice is None and shiviz.resembles(text):
+    if shiviz.resembles(text):
         return shiviz.read(text, limits)
-    raise LogError(advice or unsupported.UNKNOWN, 1)
+    raise LogError(unsupported.UNKNOWN, 1)
 
 
 def _recording(files: Sequence[File], limits: Limits) -> Recording:

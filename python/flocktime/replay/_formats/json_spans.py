@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from flocktime.replay._formats.json_documents import LINE, InvalidJson, described, documents
 from flocktime.replay._formats.span_fields import Fields, SpanReader, has_start, restore_ends, without_unused_tags
 from flocktime.replay._formats.text import Text
-from flocktime.replay._formats.unsupported import LOG_LINE, OTHER_SPANS, SPAN_ID, advice, is_log_line
+from flocktime.replay._formats.unsupported import LOG_LINE, OTHER_SPANS, SPAN_ID, is_log_line
 from flocktime.replay._recording import Contents, Ignored, Limits, LogError
 from flocktime.replay._spans import Span
 
@@ -123,10 +123,10 @@ def read(text: Text, limits: Limits) -> Contents[Span]:
             if found.ignored.first and found.ignored.count > _MAX_IGNORED * (len(spans) + 1):
                 raise LogError(f"most values are not spans: {found.ignored.first.reason}", line)
     except InvalidJson as error:
-        raise LogError(advice(text.head) or error.reason, error.line) from None
+        raise LogError(error.reason, error.line) from None
     if not spans:
         first = found.ignored.first or LogError(OTHER_SPANS if SPAN_ID.search(text.head) else "the log has no spans", 1)
-        raise LogError(advice(text.head) or first.reason, first.line)
+        raise LogError(first.reason, first.line)
     restore_ends(spans)
     return Contents(text.file, " and ".join(found.formats), spans, found.events, found.notes())
 
