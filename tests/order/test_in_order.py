@@ -215,21 +215,19 @@ def test_what_is_not_an_event_is_refused(item: object) -> None:
 def test_a_time_of_another_type_is_named() -> None:
     """If a feed yields another kind of time, the error says which, and how to convert it."""
     for time, name in ((datetime.now(UTC), "datetime"), (Timestamp.MIN.to_hex(), "str")):
-        with pytest.raises(
-            FeedFailed, match=rf"got \({name}, str\)\. Convert the time, .* Timestamp\.from_datetime or"
-        ):
+        with pytest.raises(FeedFailed, match=rf"got \({name}, str\)\. .* Timestamp\.from_datetime"):
             next(in_order([(time, "event")]))  # type: ignore[list-item]
 
 
 def test_the_time_in_a_wrong_watermark_is_named() -> None:
     """The error shows what the watermark contains, and how to convert it."""
-    with pytest.raises(FeedFailed, match=r"got Watermark\(int\)\. Convert the time"):
+    with pytest.raises(FeedFailed, match=r"got Watermark\(int\)\. .* convert times"):
         next(in_order([Watermark(5)]))  # type: ignore[arg-type]
 
 
 def test_a_buffer_in_a_list_is_named() -> None:
     """The error names the type with the right article."""
-    with pytest.raises(FeedFailed, match=r"got an EventBuffer\. To merge a list of feeds"):
+    with pytest.raises(FeedFailed, match=r"got an EventBuffer\. Pass each feed as a separate argument"):
         next(in_order([EventBuffer(1)]))  # type: ignore[list-item]
 
 

@@ -152,9 +152,11 @@ def test_a_subclass_with_the_name_of_a_built_in_fold_is_saved_and_restored():
     assert [pane.value for pane in query.start(state=run.save()).finish()] == [{"own": 1, "last": 2}]
 
 
-@pytest.mark.parametrize(("form", "remedy"), [(int, "from_int"), (Timestamp.to_hex, "from_hex")])
-def test_an_encoded_timestamp_is_refused_with_its_decoder(form, remedy):
+@pytest.mark.parametrize(
+    ("form", "remedy"), [(int, "calls Timestamp.from_int"), (Timestamp.to_hex, "returns a Timestamp")]
+)
+def test_an_encoded_timestamp_is_refused_without_suggesting_a_unit(form, remedy):
     """A unit would give each record a window of its own."""
     asides = []
     list(MINUTES.agg(**FOLDS).run([*rows(1), {"at": form(Timestamp(START_US, node=42))}], aside=asides.append))
-    assert f"Timestamp.{remedy}" in str(asides[0].error)
+    assert remedy in str(asides[0].error)

@@ -131,14 +131,11 @@ def test_days_of_two_epochs_are_apart() -> None:
 
 
 @pytest.mark.parametrize("at", ["2026-03-29 00:30", date(2026, 3, 29), datetime(2026, 3, 29, 0, 30)])
-def test_the_remedy_for_local_times_works(at: object) -> None:
-    """The error for a time without a zone has a function, with which the record counts on its local day."""
+def test_a_time_without_a_zone_is_refused(at: object) -> None:
+    """The zone of the window is not taken for the zone of the record."""
     window = fs.Tumbling("day", zone="Europe/Berlin")
-    with pytest.raises(ValueError, match="has no time zone") as refused:
+    with pytest.raises(ValueError, match="has no time zone: add the zone"):
         fs.Stream(time="at").window(window).agg(n=fs.count()).start().feed([{"at": at}])
-    remedy = eval(str(refused.value).partition("such as time=")[2])
-    (pane,) = fs.Stream(time=remedy).window(window).agg(n=fs.count()).run([{"at": at}])
-    assert pane.start == datetime(2026, 3, 28, 23, tzinfo=UTC)
 
 
 def test_zones_and_columns_as_people_write_them() -> None:

@@ -5,7 +5,6 @@
 from __future__ import annotations
 
 import json
-import re
 from dataclasses import replace
 from random import Random
 
@@ -107,18 +106,15 @@ def test_damaged_text_makes_its_record_bad() -> None:
 
 @pytest.mark.parametrize("unit", [None, "us"])
 @pytest.mark.parametrize("kind", [bytes, bytearray, memoryview, pa.scalar])
-def test_the_error_for_bytes_contains_a_conversion_that_works(kind, unit) -> None:
-    """The function in the message gives the results of the timestamps."""
+def test_the_error_for_bytes_names_the_decoder(kind, unit) -> None:
+    """Bytes are not read as a timestamp, because any 16 bytes would be valid."""
 
     def panes(records, **stream):
         return list(fs.Stream(**stream).window(fs.Tumbling(10)).agg(n=fs.count()).run(records, aside=lambda _: None))
 
     records = converted(readings(), lambda time: kind(time.to_bytes()))
-    with pytest.raises(ValueError, match="is binary") as raised:
+    with pytest.raises(ValueError, match=r"is binary: .* Timestamp\.from_bytes"):
         panes(records, time="at", unit=unit)
-    conversion = re.search(r"time=(lambda .*\))", str(raised.value.__cause__))[1]
-    assert conversion in str(raised.value)
-    assert panes(records, time=eval(conversion)) == panes(readings(), time="at")
 
 
 @pytest.mark.parametrize("window", [each for each in WINDOWS if not isinstance(each, fs.Session)], ids=str)

@@ -23,10 +23,10 @@ CALLS = {
 
 @pytest.mark.parametrize("call", CALLS)
 def test_a_foreign_timestamp_is_named_with_its_module(call):
-    """A subclass of ``datetime`` also gets the call that converts it."""
-    with pytest.raises(TypeError, match=r"not pandas\.Timestamp\. Timestamp\.from_datetime\(value\) converts it"):
+    """Otherwise the error would read "must be a Timestamp, not Timestamp"."""
+    with pytest.raises(TypeError, match=r"not pandas\.Timestamp\. .* from_datetime"):
         CALLS[call](PandasTimestamp(2026, 1, 1, tzinfo=UTC))
-    with pytest.raises(TypeError, match=r"not msgpack\.ext\.Timestamp$"):
+    with pytest.raises(TypeError, match=r"not msgpack\.ext\.Timestamp\."):
         CALLS[call](MsgpackTimestamp())
 
 

@@ -44,7 +44,9 @@ def test_node_and_epoch_are_keywords() -> None:
 def test_fields_are_ints(field: str, value: Any) -> None:
     """Floats are refused, because seconds could be taken for microseconds."""
     fields: dict[str, Any] = {"physical_us": 1, field: value}
-    shown = " '1'" if value == "1" and field != "physical_us" else ""
+    shown = " '1'" if value == "1" else ""
+    if field == "physical_us":
+        shown = r"\. To get a Timestamp, .*"
     with pytest.raises(TypeError, match=rf"^{field} must be an int, not {type(value).__name__}{shown}$"):
         Timestamp(**fields)
 

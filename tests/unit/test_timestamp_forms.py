@@ -106,7 +106,7 @@ def test_the_bad_inputs_are_many_and_named() -> None:
 @pytest.mark.parametrize("value", [None, 1.5, ["a"], object(), [0] * 16])
 def test_another_type_is_a_type_error(decoder: str, argument: str, wanted: str, value: Any) -> None:
     """An argument of the wrong type is refused with its type, and never converted."""
-    with pytest.raises(TypeError, match=rf"^{argument} must be {wanted}, not {type(value).__name__}$"):
+    with pytest.raises(TypeError, match=rf"^{argument} must be {wanted}, not {type(value).__name__}\b"):
         getattr(Timestamp, decoder)(value)
 
 
@@ -163,19 +163,11 @@ def test_a_datetime_without_an_offset_is_naive() -> None:
         Timestamp.from_datetime(datetime(2026, 1, 1, tzinfo=Nowhere()))
 
 
-def test_from_str_and_from_hex_name_each_other() -> None:
-    """The error for a text in the other form names the function that converts it."""
-    with pytest.raises(InvalidTimestamp, match="from_hex"):
-        Timestamp.from_str(Timestamp(5).to_hex())
-    with pytest.raises(InvalidTimestamp, match="from_str"):
-        Timestamp.from_hex(str(Timestamp(5)))
-
-
-def test_errors_for_ordinary_times_say_what_to_do() -> None:
-    """A time in ISO 8601, in nanoseconds or without a zone is refused with its value and the conversion."""
-    with pytest.raises(InvalidTimestamp, match="got '2026-01-01T00:00:00Z'. Timestamp.from_datetime"):
+def test_errors_for_ordinary_times_name_the_value() -> None:
+    """A time in ISO 8601, in nanoseconds or without a zone is refused with its value."""
+    with pytest.raises(InvalidTimestamp, match="got '2026-01-01T00:00:00Z'. To get a Timestamp, .* from_datetime"):
         Timestamp.from_str("2026-01-01T00:00:00Z")
-    with pytest.raises(InvalidTimestamp, match=f"got {NOW_US}000. Divide nanoseconds by 1000"):
+    with pytest.raises(InvalidTimestamp, match=f"got {NOW_US}000$"):
         Timestamp(NOW_US * 1000)
     with pytest.raises(InvalidTimestamp, match="not naive, got 2026-01-01T00:00:00"):
         Timestamp.from_datetime(datetime(2026, 1, 1))
@@ -229,9 +221,9 @@ def test_a_memoryview_is_measured_in_bytes(item):
     ("decoder", "error"), [("from_bytes", InvalidTimestamp), ("from_hex", TypeError), ("from_str", TypeError)]
 )
 def test_text_that_arrives_as_bytes(form, decoder, error):
-    """Redis and Kafka return text as bytes. Each decoder's error names the call that works."""
+    """Redis and Kafka return text as bytes. Each decoder's error names the type that each decoder takes."""
     data = getattr(Timestamp(5), f"to_{form}")().encode()
-    with pytest.raises(error, match=rf"Timestamp\.from_{form}\(data\.decode\(\)\) converts it"):
+    with pytest.raises(error, match="from_str or from_hex for a str, from_bytes for 16 bytes"):
         getattr(Timestamp, decoder)(data)
 
 

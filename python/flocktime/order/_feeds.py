@@ -2,7 +2,7 @@
 
 from __future__ import annotations
 
-from collections.abc import AsyncIterable, Callable, Iterable, Iterator, Mapping
+from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
 from itertools import chain, repeat
@@ -81,7 +81,8 @@ class Inbox:
             self.arrivals.append(item + self.rest)
         else:
             message = (
-                f"feed {self.rest[0]} must yield (Timestamp, event) or Watermark(Timestamp), got {_described(item)}"
+                f"feed {self.rest[0]} must yield (Timestamp, event) or Watermark(Timestamp), got {_described(item)}. "
+                "Pass each feed as a separate argument, and convert times with a method such as Timestamp.from_datetime."
             )
             raise FeedFailed(message, feed=self.rest[0], item=item)
 
@@ -95,23 +96,12 @@ class Inbox:
 
 
 def _described(item: Any) -> str:
-    """Describe an invalid item for an error message. Suggest a fix if the item is a watermark, a feed or a pair."""
-    advice = "Convert the time, for example with Timestamp.from_datetime or Timestamp.from_hex."
+    """Describe an invalid item for an error message. For a watermark or a pair, name the types of its contents."""
     if isinstance(item, Watermark):
-        return f"Watermark({type_name(item.timestamp)}). {advice}"
-    if _is_feed(item):
-        return f"{short_repr(item)}. To merge a list of feeds, unpack it: in_order(*feeds)."
-    if not isinstance(item, tuple) or len(item) != 2:
-        return short_repr(item)
-    types = ", ".join(map(type_name, item))
-    return f"({types}). {advice}"
-
-
-def _is_feed(item: object) -> bool:
-    """Whether an invalid item is a whole feed rather than a malformed event. This only selects the error message."""
-    if isinstance(item, list | tuple):
-        return not item or isinstance(item[0], tuple)
-    return isinstance(item, EventBuffer | Iterable | AsyncIterable) and not isinstance(item, str | bytes | Mapping)
+        return f"Watermark({type_name(item.timestamp)})"
+    if isinstance(item, tuple) and len(item) == 2:
+        return f"({type_name(item[0])}, {type_name(item[1])})"
+    return short_repr(item)
 
 
 def _can_overflow(buffer: EventBuffer) -> bool:
@@ -147,10 +137,10 @@ class Feeds:
             if isinstance(feed, CollectorResults):
                 raise second_stage_error("in_order", feed)
             if not isinstance(feed, EventBuffer | kind):
-                message = f"feed {index} must be an {kind.__name__} or an EventBuffer, not {type(feed).__name__}"
-                if len(feeds) == 1 and isinstance(feed, Iterable):  # Only in_order_async rejects an iterable.
-                    message += ". To merge a list of feeds, unpack it: in_order_async(*feeds)."
-                raise TypeError(message)
+                raise TypeError(
+                    f"feed {index} must be an {kind.__name__} or an EventBuffer, not {type(feed).__name__}. "
+                    "Pass each feed as a separate argument."
+                )
             if isinstance(feed, EventBuffer) and feed.watermark is None:
                 raise ValueError(f"feed {index} is an EventBuffer without a watermark. Create it with max_delay=.")
         wait_s = seconds("max_wait", max_wait, 0, MAX_SECONDS)
