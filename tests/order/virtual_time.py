@@ -83,7 +83,7 @@ class VirtualTime(selectors.SelectSelector):
     def installed(self):
         """Within the block, merges measure their waits in this time."""
         with ExitStack() as stack:
-            for name in ("feeds", "in_order", "in_order_async", "_short_path"):
+            for name in ("_feeds", "_in_order", "_in_order_async", "_short_path"):
                 stack.enter_context(patch.object(import_module(f"flocktime.order.{name}"), "monotonic", self.now))
             yield
 
