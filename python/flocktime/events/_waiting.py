@@ -197,8 +197,8 @@ def wake_task(loop: asyncio.AbstractEventLoop, waker: asyncio.Future[None]) -> b
     # If the caller is a task of the same loop, the loop is awake, so skip the system call in ``call_soon_threadsafe``. Without a
     # current task, keep that call, because the caller may be a signal handler that runs while the loop sleeps.
     if asyncio._get_running_loop() is loop and asyncio.current_task(loop) is not None:
-        # Do not call ``_set`` directly. If a signal handler interrupted that call, the future could be done without its task
-        # being scheduled, and a retry would do nothing.
+        # Do not call ``_set`` directly, although that would save a turn of the event loop. If a signal handler interrupted that
+        # call, the future could be done without its task being scheduled, and a retry would do nothing.
         loop.call_soon(_set, waker)
         return True
     try:

@@ -7,7 +7,7 @@ use crate::sync::{AtomicU64, Ordering, try_lock};
 use crate::time_source::TimeSource;
 
 /// The interval between comparisons of wall time with monotonic time, measured in wall time. Comparisons are rare because they
-/// cost extra readings.
+/// cost extra readings. Comparing on every call would double the readings, and a periodic check finds every jump that lasts.
 const WINDOW_US: u64 = 100_000;
 /// The fixed part of the threshold for a jump. The threshold also includes 500 ppm of the elapsed time, because NTP can slew a
 /// clock at that rate.

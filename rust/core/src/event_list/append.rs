@@ -1,5 +1,9 @@
 //! The protocol of producers: [`find_room`](EventList::find_room), build a [`chain`](EventList::chain), and
 //! [`append`](Chain::append) it. After a lost race, a producer finds room again, and can keep its chain.
+//!
+//! The loser of a race retries at once. A flag that makes the winner wait would shorten the slowest pushes, but it would lower
+//! the throughput, and make producers wait for each other. Neither backing off nor spreading the tickets over cache lines is
+//! faster in all benchmarks.
 #![allow(unsafe_code, reason = "events are stored as words")]
 
 use std::iter::successors;
