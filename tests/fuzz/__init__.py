@@ -1,1 +1,1 @@
-"""Coverage-guided fuzzing of the parsers. ``./check fuzz`` runs it, and CONTRIBUTING.md explains it."""
+"""Coverage-guided fuzzing of the parsers. ``./check fuzz`` runs it, and README.md explains it."""
