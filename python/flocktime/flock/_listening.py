@@ -4,6 +4,8 @@ from __future__ import annotations
 
 from ipaddress import IPv4Address, IPv6Address, ip_address
 
+from flocktime._parsing.addresses import split_address
+
 
 def is_loopback(address: str) -> bool:
     """Whether only this host can send to the address."""
@@ -24,8 +26,8 @@ def _covers(host: IPv4Address | IPv6Address, other: IPv4Address | IPv6Address) -
 
 
 def _split(address: str) -> tuple[IPv4Address | IPv6Address, int]:
-    text, _, port = address.rpartition(":")
-    host = ip_address(text.strip("[]"))
+    text, port = split_address(address)
+    host = ip_address(text)
     if isinstance(host, IPv6Address) and host.ipv4_mapped is not None:
         host = host.ipv4_mapped
     return host, int(port)

@@ -10,6 +10,8 @@ from ipaddress import ip_address
 from pathlib import PurePath
 from typing import Final
 
+from flocktime._parsing.addresses import split_address
+
 PLAIN: Final = "text/plain; charset=utf-8"
 _TYPES: Final = {
     ".css": "text/css; charset=utf-8",
@@ -77,7 +79,7 @@ def refusal(method: str, headers: Mapping[str, str], *, on_loopback: bool) -> Re
     if "transfer-encoding" in headers or headers.get("content-length", "0").strip() != "0":
         return refuse(HTTPStatus.BAD_REQUEST, "a GET request must have no body")
     host = headers.get("host")  # browsers always send it
-    if on_loopback and host is not None and not is_loopback(_without_port(host)):
+    if on_loopback and host is not None and not is_loopback(split_address(host.strip())[0]):
         text = f"the Host header must be localhost or a loopback address, not {host[:80]!a}"
         return refuse(HTTPStatus.MISDIRECTED_REQUEST, text)
     return None
@@ -86,11 +88,6 @@ def refusal(method: str, headers: Mapping[str, str], *, on_loopback: bool) -> Re
 def refuse(status: HTTPStatus, text: str, *headers: tuple[str, str]) -> Response:
     """A response that says what is wrong with a request."""
     return Response(status, PLAIN, f"{text}\n".encode(), headers)
-
-
-def _without_port(host: str) -> str:
-    name, colon, port = host.strip().rpartition(":")
-    return (name if colon and port.isdigit() else host.strip()).removeprefix("[").removesuffix("]")
 
 
 def is_loopback(host: str) -> bool:

@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from typing import Final
 
 from flocktime._common.errors import InvalidKey
+from flocktime._parsing.addresses import join_address, split_address
 from flocktime._process.log import logger
 from flocktime.flock._keys import checked_keys, hide_secrets, split_keys
 
@@ -20,9 +21,8 @@ _MAX_WAIT_S: Final = 3600
 #: A member resolves at most so many names.
 _MAX_PEERS: Final = 256
 _MAX_NAME: Final = 253
-_ADDRESS: Final = re.compile(
-    r"(?:\[(?P<ipv6>.+)\]|(?P<name>(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?))(?::(?P<port>\d{1,5}))?", re.ASCII
-)
+_NAME: Final = re.compile(r"(?:[\w-]{1,63}\.)*[\w-]{1,63}\.?", re.ASCII)
+_PORT: Final = re.compile(r"[0-9]{0,5}")
 _FORM: Final = "HOST or HOST:PORT, with a port from 1 to 65535"
 
 
@@ -51,7 +51,7 @@ def read_membership() -> Membership | None:
             f"FLOCKTIME_PEERS has {len(peers)} entries, and the limit is {_MAX_PEERS}. Use a DNS name with many addresses"
         )
     _, first_port = peers[0]
-    return Membership(peers=tuple(_joined(*peer) for peer in peers), keys=_keys(), listen=_listen(first_port))
+    return Membership(peers=tuple(join_address(*peer) for peer in peers), keys=_keys(), listen=_listen(first_port))
 
 
 def read_wait_s() -> float:
@@ -98,7 +98,7 @@ def _listen(default_port: int) -> str:
     text = os.environ.get("FLOCKTIME_LISTEN", "").strip()
     if not text:
         # A name may get IPv6 addresses later, and the member's socket on [::] serves IPv4 too.
-        return _joined("0.0.0.0" if _bind_error("::") else "::", default_port)
+        return join_address("0.0.0.0" if _bind_error("::") else "::", default_port)
     address = _split(text, default_port)
     if address is None:
         raise _invalid("FLOCKTIME_LISTEN", text, f"Use {_FORM}, such as 0.0.0.0:7700 or [::]:7700")
@@ -107,7 +107,7 @@ def _listen(default_port: int) -> str:
         raise _invalid(
             "FLOCKTIME_LISTEN", text, f"{error.strerror}. Use an address of this host, or unset the variable"
         )
-    return _joined(host, port)
+    return join_address(host, port)
 
 
 def _bind_error(host: str) -> OSError | None:
@@ -126,13 +126,12 @@ def _bind_error(host: str) -> OSError | None:
 
 def _split(text: str, default_port: int) -> tuple[str, int] | None:
     """The host without brackets and the port, or ``None`` if the text is not the address of one host."""
-    if isinstance(_ip_address(text), ipaddress.IPv6Address):
-        text = f"[{text}]"
-    match = _ADDRESS.fullmatch(text)
-    if match is None:
+    host, port_text = split_address(text)
+    if not _PORT.fullmatch(port_text):
         return None
-    host, port = match["ipv6"] or match["name"], int(match["port"] or default_port)
-    if match["ipv6"] or host.replace(".", "").isdigit():  # the resolver would read "7700" as 0.0.30.20
+    port = int(port_text or default_port)
+    # The resolver would read the name "7700" as 0.0.30.20.
+    if text.startswith("[") or not _NAME.fullmatch(host) or host.replace(".", "").isdigit():
         address = _ip_address(host)
         if address is None or address.is_multicast:
             return None
@@ -146,7 +145,3 @@ def _ip_address(text: str) -> ipaddress.IPv4Address | ipaddress.IPv6Address | No
         return ipaddress.ip_address(text)
     except ValueError:
         return None
-
-
-def _joined(host: str, port: int) -> str:
-    return f"[{host}]:{port}" if ":" in host else f"{host}:{port}"

@@ -9,6 +9,8 @@ from urllib.parse import unquote
 
 import grpc
 
+from flocktime._parsing.addresses import split_address
+
 #: By whether the requests and the responses are streams: the attribute of a handler, and the function that makes such a handler.
 _KINDS: Final = {
     (False, False): ("unary_unary", grpc.unary_unary_rpc_method_handler),
@@ -27,7 +29,7 @@ class Intercepted(str):
 def address_of_peer(peer: str) -> str:
     """Return the IP address in a peer such as ``ipv6:%5B::1%5D:50051``. Other kinds of peers are returned unchanged."""
     scheme, _, address = peer.partition(":")
-    return unquote(address).rpartition(":")[0].strip("[]") if scheme in {"ipv4", "ipv6"} else peer
+    return split_address(unquote(address))[0] if scheme in {"ipv4", "ipv6"} else peer
 
 
 def refusing(handler: Any, *, is_async: bool) -> Any:

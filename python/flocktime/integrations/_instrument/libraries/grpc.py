@@ -12,7 +12,6 @@ from contextlib import suppress
 from contextvars import ContextVar, copy_context
 from functools import cache, lru_cache, partial
 from inspect import signature, unwrap
-from ipaddress import IPv6Address
 from threading import Thread
 from types import ModuleType
 from typing import Any, Final
@@ -20,6 +19,7 @@ from urllib.parse import unquote
 from weakref import ref
 
 from flocktime import Timestamp
+from flocktime._parsing.addresses import split_address
 from flocktime._process.callers import forwarded_in_pairs, text_of
 from flocktime.integrations._instrument.wrappers import Function, Patch, require
 from flocktime.integrations._shared import messages, own_hosts
@@ -254,12 +254,4 @@ def _hosts(target: bytes) -> tuple[str, ...]:
         addresses = path[2:].partition("/")[2]
     elif scheme in {"dns", "ipv4", "ipv6", "xds", "google-c2p"}:
         addresses = path.removeprefix("/")
-    return tuple(_without_port(address) for address in unquote(addresses.partition("?")[0]).split(","))
-
-
-def _without_port(address: str) -> str:
-    if address.startswith("["):
-        return address[1:].partition("]")[0]
-    with suppress(ValueError):
-        return str(IPv6Address(address))
-    return address.rsplit(":", 1)[0]
+    return tuple(split_address(address)[0] for address in unquote(addresses.partition("?")[0]).split(","))
