@@ -59,7 +59,7 @@ def test_a_debug_build_is_named(is_debug_build, capsys, monkeypatch):
 
 
 def test_rich_is_not_needed(capsys: pytest.CaptureFixture[str], monkeypatch: pytest.MonkeyPatch) -> None:
-    """The plain wheel prints the table, even in a terminal, where rich would show a progress bar."""
+    """The plain wheel prints the table, even in a terminal."""
     submodules = [name for name in sys.modules if name.startswith("rich.")]
     for name in ("rich", *submodules):
         monkeypatch.setitem(sys.modules, name, None)

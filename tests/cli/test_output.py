@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import argparse
 import io
 import json
 import os
@@ -13,7 +14,9 @@ from pathlib import Path
 import pytest
 
 from flocktime.cli import main as command
+from flocktime.cli._shared import progress
 from flocktime.cli._shared.console import MissingExtra
+from flocktime.cli._shared.trace_options import reading_progress
 from tests.addresses import refusing_server
 from tests.backends import needs_compiled_backend
 from tests.interpreters import Python, environment, run_python
@@ -152,20 +155,18 @@ def test_tables_in_a_pipe_are_wide(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 @pytest.mark.parametrize("is_terminal", [True, False])
-def test_progress(is_terminal: bool, monkeypatch: pytest.MonkeyPatch) -> None:
-    """A terminal shows how much is done, and then what follows. Nothing is written elsewhere."""
-    pytest.importorskip("rich")
-    from flocktime.cli._shared.console import progress_bar
-
+def test_progress(is_terminal: bool, tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
+    """A terminal shows how much is done, then what follows, and at last an empty line. Nothing is written elsewhere."""
     screen = io.StringIO()
     screen.isatty = lambda: is_terminal  # type: ignore[method-assign]
     monkeypatch.setattr(sys, "stderr", screen)
-    monkeypatch.setenv("TERM", "xterm")
-    for done, shown in ((5, "reading"), (10, "comparing"), (11, "comparing")):
-        with progress_bar("reading", 10, then="comparing") as report:
-            report(done)
-        assert (shown in screen.getvalue()) is is_terminal
-    assert ("50%" in screen.getvalue()) is is_terminal
+    monkeypatch.setattr(progress, "_FIRST_AFTER_S", 0)
+    log = tmp_path / "orders.log"
+    log.write_text("x" * 10)
+    with reading_progress(argparse.Namespace(files=[str(log)], json=False)) as on_read:
+        on_read(5)
+        on_read(5)
+    assert screen.getvalue() == ("reading: 50%\rcomparing   \r            \r" if is_terminal else "")
 
 
 def test_a_short_write_of_unbuffered_output(tmp_path: Path) -> None:

@@ -6,12 +6,10 @@ import argparse
 import gc
 import math
 import re
-import sys
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
 from pathlib import Path
-from threading import Timer
 from typing import TYPE_CHECKING
 
 if TYPE_CHECKING:
@@ -47,49 +45,6 @@ def wide_console() -> Console:
     if not console.is_terminal:
         console.width = max(console.width, 120)
     return console
-
-
-@contextmanager
-def progress_bar(
-    name: str, total: float | None, *, then: str = "", wanted: bool = True, after_s: float = 0
-) -> Iterator[Callable[[float], object]]:
-    """A progress bar on standard error, if that is a terminal and rich is installed.
-
-    Args:
-        name: what is done, as text before the bar.
-        total: the end of the bar; ``None``: unknown, so that the bar moves to and fro.
-        then: what is done after that, for an unknown time.
-        wanted: whether there is a bar at all.
-        after_s: when the bar appears, so that short work shows none.
-
-    Yields:
-        a function that takes how much is done.
-    """
-    if not wanted or not sys.stderr.isatty() or find_spec("rich") is None:
-        yield lambda _: None
-        return
-    from rich.console import Console
-    from rich.progress import Progress, SpinnerColumn
-
-    columns = SpinnerColumn("line"), *Progress.get_default_columns()
-    progress = Progress(*columns, console=Console(stderr=True), transient=True)
-    task = progress.add_task(name, total=total)
-
-    def report(done: float) -> None:
-        progress.update(task, completed=done)
-        if then and total is not None and done >= total and len(progress.tasks) == 1:
-            progress.update(task, visible=False)
-            progress.add_task(then, total=None)
-
-    timer = Timer(after_s, progress.start)
-    (timer.start if after_s else progress.start)()
-    try:
-        yield report
-    finally:
-        timer.cancel()
-        if timer.is_alive():
-            timer.join()
-        progress.stop()
 
 
 @contextmanager

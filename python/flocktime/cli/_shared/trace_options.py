@@ -14,8 +14,9 @@ from tempfile import TemporaryDirectory
 from typing import Final
 
 from flocktime._parsing.files import is_compressed
-from flocktime.cli._shared.console import progress_bar, whole, without_garbage_collection
+from flocktime.cli._shared.console import whole, without_garbage_collection
 from flocktime.cli._shared.platforms import Files
+from flocktime.cli._shared.progress import Progress
 from flocktime.replay import Limits
 from flocktime.replay._formats.text import STDIN, Copy, OnRead, files_of
 
@@ -104,12 +105,17 @@ def reading_progress(options: argparse.Namespace, then: str = "comparing") -> It
     """
     total = sum(Path(file).stat().st_size for file in files_of(options.files) if os.path.isfile(file))  # noqa: PTH113
     done = 0
-    with progress_bar("reading", total, then=then, wanted=not options.json, after_s=2) as report:
+    with Progress(wanted=not options.json) as progress:
 
         def on_read(size: int) -> None:
             nonlocal done
             done += size
-            report(done)
+            if done < total:
+                progress.show(f"reading: {done / total:.0%}")
+            elif total:
+                progress.show(then, at_once=True)
+            else:  # The size of a pipe is unknown.
+                progress.show(f"reading: {done / 1e6:,.0f} MB")
 
         with without_garbage_collection():
             yield on_read

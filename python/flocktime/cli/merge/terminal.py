@@ -1,4 +1,4 @@
-"""What ``flocktime merge`` adds on a terminal: a colour for each source, and its progress."""
+"""What ``flocktime merge`` adds on a terminal: a colour for each source."""
 
 from __future__ import annotations
 
@@ -8,12 +8,9 @@ from collections.abc import Iterable
 from typing import Final
 
 from flocktime._logs.wrappers import Prefix, Wrapper
-from flocktime._process.monotonic import monotonic
 
 #: Red is left to the services' own errors.
 _COLOURS: Final = (36, 33, 32, 35, 34, 96, 93, 92, 95, 94)
-_FIRST_AFTER_S: Final = 1.0
-_EVERY_S: Final = 0.2
 
 
 def has_colours() -> bool:
@@ -50,24 +47,3 @@ class Colours:
             return f"{line}\n"
         colour = self._of_source.setdefault((file, source), _COLOURS[len(self._of_source) % len(_COLOURS)])
         return f"\x1b[{colour}m{line[:end]}\x1b[0m{line[end:]}\n"
-
-
-class Progress:
-    """One line on standard error, if that is a terminal and the work takes long. Unlike a bar, it needs no extra package."""
-
-    def __init__(self) -> None:
-        self._is_wanted = sys.stderr.isatty()
-        self._next_s = monotonic() + _FIRST_AFTER_S
-        self._width = 0
-
-    def show(self, text: str) -> None:
-        """Replace the line, unless it has just been written."""
-        if self._is_wanted and monotonic() >= self._next_s:
-            self._next_s, self._width = monotonic() + _EVERY_S, max(self._width, len(text))
-            print(text.ljust(self._width), end="\r", file=sys.stderr, flush=True)
-
-    def clear(self) -> None:
-        """Remove the line."""
-        if self._width:
-            print(" " * self._width, end="\r", file=sys.stderr, flush=True)
-            self._width = 0
