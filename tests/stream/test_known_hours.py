@@ -7,8 +7,9 @@ from itertools import product
 
 import pytest
 
+from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime._parsing import known_hours, wall_times
-from flocktime.stream.times import START, Microseconds
+from flocktime.stream.times import Microseconds
 
 FORMATS = [
     "2026-01-02 03:{} UTC",
@@ -20,7 +21,7 @@ FORMATS = [
     "2026-01-02 04:{} +0100 CET m=+1.5",
     "Jan 2, 2026 12:{} AM EST",
 ]
-LAST = START + timedelta(microseconds=wall_times.LAST_US)
+LAST = UNIX_EPOCH + timedelta(microseconds=wall_times.LAST_US)
 #: The parser rejects a part of each of these hours.
 AT_THE_LIMITS = ["01/Jan/1970:05:{} +0530", f"{LAST:%Y-%m-%d %H}:{{}} UTC"]
 

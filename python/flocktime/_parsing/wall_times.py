@@ -23,11 +23,12 @@ from collections import defaultdict
 from collections.abc import Iterable, Sequence
 from contextlib import suppress
 from dataclasses import dataclass, replace
-from datetime import UTC, datetime, timedelta, timezone
+from datetime import datetime, timedelta, timezone
 from itertools import pairwise
 from typing import Final
 
 from flocktime._backend import Timestamp
+from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime._parsing.offsets import NAMED_OFFSET, NUMERIC_OFFSET, offset_of
 from flocktime._parsing.quoting import quoted
 
@@ -35,7 +36,6 @@ from flocktime._parsing.quoting import quoted
 #: A replay needs one more second: events that share a microsecond carry into the time, by 1 us for each 4,096 events.
 LAST_US: Final = Timestamp.MAX.physical_us - 86_400_000_000 - 1_000_000
 
-_1970: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _2000_US: Final = 946_684_800_000_000
 _MICROSECOND: Final = timedelta(microseconds=1)
 _DAY_US: Final = 86_400_000_000
@@ -143,11 +143,11 @@ class WrittenTime:
         if self.missing == "date":
             candidates = [(us // _DAY_US + days) * _DAY_US + self.us for days in (-1, 0, 1)]
         else:
-            moment, year = _1970 + self.us * _MICROSECOND, (_1970 + us * _MICROSECOND).year
+            moment, year = UNIX_EPOCH + self.us * _MICROSECOND, (UNIX_EPOCH + us * _MICROSECOND).year
             years = [year - 1, year, year + 1]
             if (moment.month, moment.day) == (2, 29):
                 years = [each for each in years if isleap(each)]
-            candidates = [(moment.replace(year=each) - _1970) // _MICROSECOND for each in years]
+            candidates = [(moment.replace(year=each) - UNIX_EPOCH) // _MICROSECOND for each in years]
         possible = (each for each in candidates if 0 <= each <= LAST_US)
         return min(possible, key=lambda each: abs(each - us), default=None)
 
@@ -334,7 +334,7 @@ def _moments(dates: dict[str, tuple[int, int, int]], time: _TimeOfDay) -> tuple[
     for order, (year, month, day) in dates.items():
         with suppress(ValueError, OverflowError):
             moment = datetime(year or 2000, month, day, *time[:4], _zone(time[4]))
-            found.append((order, (moment - _1970) // _MICROSECOND))
+            found.append((order, (moment - UNIX_EPOCH) // _MICROSECOND))
     return tuple(found)
 
 

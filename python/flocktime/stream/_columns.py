@@ -7,18 +7,18 @@ CSV files have text in all columns, pandas marks missing values as NaN, NumPy ha
 from __future__ import annotations
 
 from collections.abc import Callable
-from datetime import UTC, datetime, timedelta
+from datetime import datetime, timedelta
 from decimal import Context, Decimal, InvalidOperation
 from operator import itemgetter
 from typing import Any, Final
 
 from flocktime._common.errors import short_repr
+from flocktime._common.unix_epoch import UNIX_EPOCH
 
 Column = str | Callable[[Any], Any]
 #: The source of a record's key: one column, or the names of several columns.
 KeyColumns = Column | tuple[str, ...]
 
-_1970: Final = datetime(1970, 1, 1, tzinfo=UTC)
 #: The most common numeric types. They need no conversion before arithmetic.
 NUMBERS: Final = frozenset((int, float))
 #: The common built-in types. ``unlimited`` returns values of these types unchanged.
@@ -166,7 +166,7 @@ def since_1970(time: datetime) -> timedelta:
     Python compares two times of the same zone by their local time, and ignores ``fold``. When summer time ends, two times that
     are an hour apart can therefore be equal, or sort in the wrong order. Their instants compare correctly.
     """
-    return datetime.__sub__(time, _1970)  # The subtraction of a subclass, such as pendulum's, is much slower.
+    return datetime.__sub__(time, UNIX_EPOCH)  # The subtraction of a subclass, such as pendulum's, is much slower.
 
 
 def number_of_text(text: str) -> int | Decimal:

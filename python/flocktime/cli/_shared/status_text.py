@@ -3,10 +3,11 @@
 from __future__ import annotations
 
 from collections.abc import Callable, Iterator, Sequence
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from typing import TYPE_CHECKING, Final, Literal
 
 from flocktime._common.errors import clean
+from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime.flock import FlockStatus, PeerStatus, Suspect
 from flocktime.flock._os_clocks import distant_os_clocks
 from flocktime.flock._problems import distance_text, problems, span, suspects_text
@@ -16,7 +17,6 @@ if TYPE_CHECKING:
     from rich.console import Console, ConsoleOptions, Group
     from rich.table import Table
 
-_EPOCH: Final = datetime(1970, 1, 1, tzinfo=UTC)
 #: Of the states of members, and of the verdicts on their clocks.
 COLOURS: Final = {
     "synchronised": "green",
@@ -112,7 +112,7 @@ def _time_text(us: int | None) -> str:
     if us is None:
         return "none before the first synchronisation"
     try:
-        return f"{_EPOCH + timedelta(microseconds=us):%Y-%m-%d %H:%M:%S.%f}"[:-4] + " UTC"
+        return f"{UNIX_EPOCH + timedelta(microseconds=us):%Y-%m-%d %H:%M:%S.%f}"[:-4] + " UTC"
     except OverflowError:
         return "after the year 9999"
 

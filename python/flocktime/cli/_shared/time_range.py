@@ -10,13 +10,13 @@ from contextlib import suppress
 from datetime import UTC, datetime, timedelta, tzinfo
 from typing import Final, NamedTuple
 
+from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime._logs.places import first_key, time_of
 from flocktime._logs.times import SECOND_US, Times
 from flocktime._logs.zones import CERTAIN
 from flocktime._parsing.iso_times import iso_time
 from flocktime.cli._shared.console import CommandError
 
-_1970: Final = datetime(1970, 1, 1, tzinfo=UTC)
 _SECONDS: Final = {"s": 1, "m": 60, "h": 3600, "d": 86_400, "w": 604_800}
 _AMOUNT: Final = r"(\d{1,5}(?:\.\d+)?) ?((?:second|sec|minute|min|hour|hr|day|week)s?|[smhdw])"
 _DAYS_AGO: Final = {"today": 0, "yesterday": 1}
@@ -48,7 +48,7 @@ def instant(text: str) -> str:
     text = text.strip()
     if text == "now" or re.fullmatch(rf"-?(?:{_AMOUNT} ?)+(?:ago)?", text):
         age_s = sum(float(number) * _SECONDS[unit[0]] for number, unit in re.findall(_AMOUNT, text))
-        return (_1970 + timedelta(seconds=max(0, time.time() - age_s))).isoformat()
+        return (UNIX_EPOCH + timedelta(seconds=max(0, time.time() - age_s))).isoformat()
     _read(text, UTC, time.time_ns() // 1000)
     return text
 
@@ -119,11 +119,11 @@ def _read(text: str, zone: tzinfo, near_us: int) -> _Reading:
 
 
 def _moment(us: int, zone: tzinfo) -> datetime:
-    return (_1970 + timedelta(microseconds=us)).astimezone(zone)
+    return (UNIX_EPOCH + timedelta(microseconds=us)).astimezone(zone)
 
 
 def _microseconds(moment: datetime) -> int:
-    return (moment - _1970) // timedelta(microseconds=1)
+    return (moment - UNIX_EPOCH) // timedelta(microseconds=1)
 
 
 def _shown(us: int, zone: tzinfo) -> str:

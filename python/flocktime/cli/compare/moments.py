@@ -7,15 +7,16 @@ from datetime import UTC, datetime, timedelta
 from decimal import Decimal
 from typing import Final
 
+from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime.stream._columns import EXACT
 from flocktime.stream._table.cells import time_text
-from flocktime.stream.times import START, UNITS
+from flocktime.stream.times import UNITS
 
 MILLISECOND: Final = 1000
 SECOND: Final = 1000 * MILLISECOND
 MINUTE: Final = 60 * SECOND
 _MICROSECOND: Final = timedelta(microseconds=1)
-_LATEST: Final = (datetime.max.replace(tzinfo=UTC) - START) // _MICROSECOND
+_LATEST: Final = (datetime.max.replace(tzinfo=UTC) - UNIX_EPOCH) // _MICROSECOND
 
 #: A time as a database returns it.
 Cell = datetime | str | float | Decimal | None
@@ -30,7 +31,7 @@ def time_of(cell: Cell, unit: str | None = None) -> int:
     date = cell if isinstance(cell, datetime) else datetime.fromisoformat(str(cell))
     if date.tzinfo is None:  # SQLite's ``CURRENT_TIMESTAMP`` has no offset.
         date = date.replace(tzinfo=UTC)
-    return (date - START) // _MICROSECOND
+    return (date - UNIX_EPOCH) // _MICROSECOND
 
 
 def literal(time: int, unit: str | None) -> str:
@@ -47,4 +48,4 @@ def text_of(time: int) -> str:
 
 def _date_of(time: int) -> datetime:
     # A Kafka message with a wrong timestamp can put a time beyond the range of ``datetime``.
-    return START + min(max(time, 0), _LATEST) * _MICROSECOND
+    return UNIX_EPOCH + min(max(time, 0), _LATEST) * _MICROSECOND

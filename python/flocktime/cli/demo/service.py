@@ -21,6 +21,7 @@ from typing import Any, Final
 
 from flocktime import Clock, Timestamp
 from flocktime._backend import SkewedSource
+from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime._process.monotonic import monotonic, monotonic_ns
 from flocktime.cli._shared.platforms import reader_has_gone
 from flocktime.cli.demo.plan import JUMP_YEAR, ROUND_S
@@ -141,7 +142,7 @@ class Service:
 
     def jump(self) -> None:
         """Let the oscillator jump, as in a virtual machine gone wrong."""
-        target = datetime(JUMP_YEAR, 1, 1, tzinfo=UTC) - datetime(1970, 1, 1, tzinfo=UTC)
+        target = datetime(JUMP_YEAR, 1, 1, tzinfo=UTC) - UNIX_EPOCH
         self._source.step(target - timedelta(microseconds=self._source() // 1000))
 
 

@@ -6,7 +6,7 @@ from datetime import date, datetime, time, timedelta
 from typing import Any, Final
 from zoneinfo import ZoneInfo
 
-from flocktime.stream.times import START
+from flocktime._common.unix_epoch import UNIX_EPOCH
 
 #: The size of the range of slice numbers that is reserved for each epoch.
 _EPOCH: Final = 1 << 40
@@ -40,7 +40,7 @@ class Days:
         start, end, number = self._latest
         if not start <= ticks < end:
             seconds = self._scale.moved(ticks, 0) // self._scale.ticks(_SECOND)
-            day = (START + seconds * _SECOND).astimezone(self._zone)
+            day = (UNIX_EPOCH + seconds * _SECOND).astimezone(self._zone)
             # Weeks begin on Monday, because the day with ordinal 1 was a Monday.
             number = (day.toordinal() - 1) // self._length if self._length else day.year * 12 + day.month - 1
             number += self._scale.epoch(ticks) * _EPOCH
@@ -70,4 +70,4 @@ class Days:
         They differ only if a change of the UTC offset repeats or skips that time. For a skipped time, the later interpretation
         uses the offset from before the change.
         """
-        return sorted(self._scale.ticks(local.replace(fold=fold) - START) for fold in (0, 1))
+        return sorted(self._scale.ticks(local.replace(fold=fold) - UNIX_EPOCH) for fold in (0, 1))
