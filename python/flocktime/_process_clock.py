@@ -9,17 +9,22 @@ import gc
 import weakref
 from collections.abc import Callable
 from functools import partial
-from typing import Any, NamedTuple
+from typing import Any
 
 from flocktime._backend import Clock
 from flocktime._process.fork_lock import fork_safe_lock
 
 
-class _Holder(NamedTuple):
-    reference: weakref.ref[Any]
-    description: str
-    uses: Callable[[Any, Clock], bool]
-    needs_only_source: bool
+class _Holder:
+    """An entry of ``register_holder``. A named tuple or a dataclass would import ``ast``, which is slow to load."""
+
+    def __init__(
+        self, reference: weakref.ref[Any], description: str, uses: Callable[[Any, Clock], bool], needs_only_source: bool
+    ) -> None:
+        self.reference = reference
+        self.description = description
+        self.uses = uses
+        self.needs_only_source = needs_only_source
 
 
 _lock = fork_safe_lock()
