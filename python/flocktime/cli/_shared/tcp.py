@@ -6,6 +6,7 @@ import argparse
 import re
 from typing import Final, NamedTuple
 
+from flocktime._parsing.addresses import join_address, split_address
 from flocktime.web._files import is_loopback
 
 #: The URL of a node's live page, or of its status: a host, perhaps with a port.
@@ -19,7 +20,7 @@ class Address(NamedTuple):
     port: int
 
     def __str__(self) -> str:
-        return f"[{self.host}]:{self.port}" if ":" in self.host else f"{self.host}:{self.port}"
+        return join_address(self.host, self.port)
 
     @property
     def is_loopback(self) -> bool:
@@ -35,10 +36,8 @@ def parse_address(text: str) -> Address:
     given = text
     if page := _PAGE.fullmatch(text):
         text = page[1] if page[2] else f"{page[1]}:80"
-    host, _, port = text.rpartition(":")
-    name = host.removeprefix("[").removesuffix("]")
-    in_brackets = host.startswith("[") and host.endswith("]")
-    if (":" in name and not in_brackets) or not port.isascii() or not port.isdigit() or len(port) > 5:
+    name, port = split_address(text if ":" in text else f":{text}")
+    if not port.isdigit() or len(port) > 5:
         raise argparse.ArgumentTypeError(f"must be HOST:PORT, with IPv6 in brackets, or PORT alone, got {given[:80]!a}")
     if int(port) > 65535:
         raise argparse.ArgumentTypeError(f"a port must be from 0 to 65535, got {port}")
