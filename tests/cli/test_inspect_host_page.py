@@ -189,7 +189,7 @@ def test_other_files(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
         assert main(["inspect", str(path)]) == 1
         assert message in capsys.readouterr().out
     assert main(["inspect", str(tmp_path / "now\x1b[2Jhere")]) == 2
-    assert "now?[2Jhere: No such file" in capsys.readouterr().err
+    assert r"now\x1b[2Jhere: No such file" in capsys.readouterr().err
     assert main(["inspect", "nowhere.page"]) == 2
     assert "not a timestamp or a file" in capsys.readouterr().err
 

@@ -163,7 +163,10 @@ def test_other_content(content: bytes, message: str, capsys: pytest.CaptureFixtu
 @pytest.mark.parametrize(
     ("sent", "message"),
     [
-        (b"\x1b[2J\x1b]0;evil\x07\xff\r\n\r\n", "not the status address of a node; it answers: ?[2J?]0;evil?ÿ"),
+        (
+            b"\x1b[2J\x1b]0;evil\x07\xff\r\n\r\n",
+            r"not the status address of a node; it answers: \x1b[2J\x1b]0;evil\x07ÿ",
+        ),
         (b"SSH-2.0-OpenSSH_9.6\r\n", "not the status address of a node; it answers: SSH-2.0-OpenSSH_9.6"),
         (b"x" * 70_000, "not the status address of a node; it answers: got more than 65536 bytes"),
         (
@@ -219,13 +222,13 @@ def test_every_field_is_checked(name: str, wrong: object) -> None:
 
 
 def test_answers_cannot_control_the_terminal(capsys: pytest.CaptureFixture[str]) -> None:
-    """Control characters in names are replaced, and markup is printed as it is."""
+    """Control characters in names are escaped, and markup is printed as it is."""
     plain = FULL.as_dict()
     plain["name"] = plain["peers"][0]["name"] = "\x1b[2J\x07[red]evil[/red]\u202e"
     with server(json.dumps(plain).encode()) as where:
         assert main(["status", where]) == 0
     output = capsys.readouterr().out
-    assert "?[2J?[red]evil[/red]?" in output
+    assert r"\x1b[2J\x07[red]evil[/red]\u202e" in output
     assert not {"\x1b", "\x07", "\u202e"} & set(output)
 
 

@@ -28,9 +28,9 @@ from itertools import pairwise
 from typing import Final
 
 from flocktime._backend import Timestamp
+from flocktime._common.quoting import quoted
 from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime._parsing.offsets import NAMED_OFFSET, NUMERIC_OFFSET, offset_of
-from flocktime._parsing.quoting import quoted
 
 #: The latest wall time that a log may contain, in microseconds. Clocks refuse timestamps of the last representable day.
 #: A replay needs one more second: events that share a microsecond carry into the time, by 1 us for each 4,096 events.

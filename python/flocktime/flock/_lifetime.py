@@ -11,7 +11,7 @@ import weakref
 from collections.abc import Callable, Iterable
 
 from flocktime._backend import Clock, FlockMember
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime.flock._listening import are_in_conflict
 from flocktime.flock._problems import ProblemLog
 from flocktime.flock._threads import PeerLookup, StateCallbacks
@@ -54,8 +54,8 @@ class RunningMember:
         drop_warning = None
         if self._page is not None:  # Other processes may still use the host page, which this process cannot see.
             drop_warning = (
-                f"flock member {clean(self._name)} has stopped, because its Flock and its clock were garbage-collected. It no "
-                f"longer synchronises the host page {self._page}. Keep a reference to the Flock until you close it"
+                f"flock member {printable(self._name)} has stopped, because its Flock and its clock were garbage-collected. "
+                f"It no longer synchronises the host page {self._page}. Keep a reference to the Flock until you close it"
             )
         self._problems = ProblemLog(clock, self.status, every_s, drop_warning)
 

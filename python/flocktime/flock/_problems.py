@@ -9,8 +9,8 @@ from contextlib import suppress
 from typing import Final
 
 from flocktime._backend import Clock
-from flocktime._common.errors import clean
 from flocktime._common.intervals import KERNEL_REFUSES
+from flocktime._common.quoting import printable
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.flock._reach import has_wrong_family, ip_version, is_confined_to_loopback, unanswered
@@ -84,7 +84,7 @@ def suspects_text(suspects: Iterable[Suspect]) -> str:
 
 
 def _first_few(names: Iterable[str]) -> str:
-    texts = [clean(name) for name in names]
+    texts = [printable(name) for name in names]
     more = len(texts) - _MAX_NAMES
     return ", ".join(texts[:_MAX_NAMES]) + (f" and {more} more" if more > 0 else "")
 
@@ -124,7 +124,7 @@ def problems(status: FlockStatus) -> dict[Hashable, str]:
         names = tuple(suspect.name for suspect in status.wrong)
         found["wrong", names] = f"wrong clocks: {suspects_text(status.wrong)}"
     if status.duplicate_names:
-        shown = clean(", ".join(status.duplicate_names[:_MAX_NAMES]))
+        shown = printable(", ".join(status.duplicate_names[:_MAX_NAMES]))
         text = f"peers with the same name, which share one vote: {shown}; give each member its own name"
         found["duplicate names"] = text
     if status.suspects_itself and status._is_wrong:
@@ -159,7 +159,7 @@ def _ahead_text(status: FlockStatus) -> str:
     if status.page is not None:
         text += (
             ", and a restart does not help. Wait until real time has caught up, or start a new epoch, which keeps the "
-            f"order. Or stop all processes that use the host page, delete {clean(status.page)} and start them again, "
+            f"order. Or stop all processes that use the host page, delete {printable(status.page)} and start them again, "
             "which breaks the order: new timestamps then sort before stored timestamps"
         )
     return f"{text}. See docs/operations/runbook-wrong-clock.md"
@@ -178,13 +178,13 @@ def _io_problems(status: FlockStatus) -> dict[Hashable, str]:
     if not silence and not socket_problems:
         found |= _too_few_peers(status)
     if status.peers_error is not None:
-        found["peers"] = f"the list of peers could not be updated: {clean(status.peers_error)}"
+        found["peers"] = f"the list of peers could not be updated: {printable(status.peers_error)}"
     for error in status.resolve_errors:
-        found["name", error] = clean(error)
+        found["name", error] = printable(error)
     if status.io.get("kernel_clock_refused"):
         found["kernel clock"] = f"this member is no anchor for UTC: {KERNEL_REFUSES}"
     if status.io.get("last_error"):
-        found["network"] = f"latest network error: {clean(str(status.io['last_error']))}"
+        found["network"] = f"latest network error: {printable(str(status.io['last_error']))}"
     return found
 
 
@@ -231,7 +231,7 @@ class ProblemLog:
             latest, now_s = self._status(clock), monotonic()
             del clock  # it would keep the member running
             for text in schedule.due(latest, now_s):
-                logger().warning("flock member %s: %s", clean(latest.name), text)
+                logger().warning("flock member %s: %s", printable(latest.name), text)
         if warning := self._drop_warning:
             logger().warning("%s", warning)
 
@@ -338,7 +338,7 @@ def _senders(status: FlockStatus) -> str:
 def _socket_problems(status: FlockStatus) -> dict[Hashable, str]:
     """Why the address that the member listens on cannot reach its peers."""
     found: dict[Hashable, str] = {}
-    address = clean(status.address or "")
+    address = printable(status.address or "")
     if has_wrong_family(status):
         version = ip_version(address)
         found["family"] = (

@@ -9,7 +9,7 @@ from heapq import heappop, heappush
 from typing import Protocol
 
 from flocktime._backend import Clock, ManualSource, Timestamp
-from flocktime._parsing.quoting import quoted
+from flocktime._common.quoting import quoted
 from flocktime.replay._judgement import Verdict, judge_timestamps, judge_wall_times
 from flocktime.replay._recording import Event, LogError, Recording
 from flocktime.replay._skew.suspects import Diagnosis, diagnose

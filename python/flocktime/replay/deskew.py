@@ -41,7 +41,7 @@ from dataclasses import dataclass, field
 from typing import Any, Final
 
 from flocktime._backend import write_moved
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.replay._deskew_report import report_of
 from flocktime.replay._formats import read_spans
 from flocktime.replay._formats._moving import move

@@ -14,7 +14,7 @@ from typing import Any, Final
 from flocktime._backend import require_compiled_backend
 from flocktime._backend import simulate as run_simulator
 from flocktime._common.errors import FlockError
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.simulation.outcome import Outcome
 
 #: Called with the share of a run that is done, from 0 to 1.

@@ -7,7 +7,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime.flock._os_clocks import distant_os_clocks
 from flocktime.flock._problems import is_stuck
 from flocktime.flock.status import FlockStatus
@@ -48,7 +48,7 @@ def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> lis
     os_us = None if status.os_offset_us is None else own_us + status.os_offset_us
     # The bound in the status includes the offset itself.
     error_us = None if status.error_us is None else max(0.0, status.error_us - abs(own_us))
-    own = ClockRow("", clean(status.name), own_us, error_us, "agrees" if status.voters else "no vote")
+    own = ClockRow("", printable(status.name), own_us, error_us, "agrees" if status.voters else "no vote")
     rows = [_judged(status, own, os_us, status.voters > 0 and status._is_wrong)]
     names, wrong = _host_names(status), {suspect.name for suspect in status.wrong}
     for peer in status.peers:
@@ -57,7 +57,7 @@ def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> lis
         state: ClockState = (
             "silent" if offset_us is None else "agrees" if peer.verdict in ("good", "wrong") else "no vote"
         )
-        row = ClockRow(peer.name, clean(names.get(peer.name, peer.name)), offset_us, peer.error_us, state)
+        row = ClockRow(peer.name, printable(names.get(peer.name, peer.name)), offset_us, peer.error_us, state)
         rows.append(_judged(status, row, os_us, peer.name in wrong))
     in_future = {peer.name for peer in status.peers if peer.node in rejected_nodes}
     if is_stuck(status):

@@ -8,7 +8,8 @@ from typing import Any, Final
 from urllib.parse import parse_qsl
 
 from flocktime._common.arguments import checked_bool
-from flocktime._common.errors import InvalidTimestamp, clean, short_repr
+from flocktime._common.errors import InvalidTimestamp, short_repr
+from flocktime._common.quoting import printable
 from flocktime._process.callers import forwarded_in_pairs, public_caller
 from flocktime._process.log import is_due, logger
 from flocktime.flock import Flock
@@ -124,7 +125,7 @@ def _refuse_public_caller(scope: Message) -> Response | None:
         logger().warning(
             "LivePage answered a request from the public address %s with status 403. If your middleware or proxy demands a "
             "login for the page, pass private_only=False",
-            clean(str(address)),
+            printable(str(address)),
         )
     return refuse(HTTPStatus.FORBIDDEN, "this page is available only from private networks")
 

@@ -6,7 +6,7 @@ from collections.abc import Collection, Hashable, Sequence
 from dataclasses import dataclass, replace
 from typing import Final, Literal
 
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime.flock._os_clocks import os_clock_offsets
 from flocktime.flock._problems import distance_text, is_stuck, problems, split_remedy
 from flocktime.flock._split import Split, find_split, has_left_os_clock
@@ -119,11 +119,11 @@ def _rejected_peers(rows: Sequence[ClockRow]) -> list[ClockRow]:
 
 
 def _stopped(status: FlockStatus) -> Verdict:
-    title = ("This member, ", clean(status.name), ", has stopped.")
+    title = ("This member, ", printable(status.name), ", has stopped.")
     if status.state == "detached":
         reason = "This process is a fork of the member's process."
         return Verdict("wrong", title, reason, "Use Flock(..., page=PATH), or create the flock after the fork.")
-    reason = clean(str(status.io.get("failure") or f"it is {status.state}"))
+    reason = printable(str(status.io.get("failure") or f"it is {status.state}"))
     return Verdict(
         "wrong", title, f"The reason: {reason}. Its clock is no longer synchronised.", "Restart its process."
     )

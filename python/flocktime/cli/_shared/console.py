@@ -5,7 +5,6 @@ from __future__ import annotations
 import argparse
 import gc
 import math
-import re
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from importlib.util import find_spec
@@ -97,8 +96,3 @@ def number(least: float, most: float) -> Callable[[str], float]:
         return value
 
     return read
-
-
-def escaped(text: str) -> str:
-    r"""Make a file name or an argument safe for a terminal. Control characters except the tab are written as in ``\x1b``."""
-    return re.sub(r"[\x00-\x08\x0a-\x1f\x7f-\x9f]", lambda control: f"\\x{ord(control[0]):02x}", text)

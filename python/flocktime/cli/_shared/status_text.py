@@ -6,7 +6,7 @@ from collections.abc import Callable, Iterator, Sequence
 from datetime import timedelta
 from typing import TYPE_CHECKING, Final, Literal
 
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime._common.unix_epoch import UNIX_EPOCH
 from flocktime.flock import FlockStatus, PeerStatus, Suspect
 from flocktime.flock._os_clocks import distant_os_clocks
@@ -52,13 +52,13 @@ _COLUMNS: Final[dict[str, tuple[int | None, Callable[[PeerStatus], str]]]] = {
 
 def state_text(status: FlockStatus) -> str:
     """The state, with the reason for a bad one."""
-    text = clean(status.state)
+    text = printable(status.state)
     if status.state == "undecided":
         distant = status.distant_peers()
         text += ": too few votes agree to tell which clocks are right"
         text += f"; beyond the drift limit: {suspects_text(distant)}" if distant else ""
     if status.state == "failed":
-        text += f": {clean(str(status.io.get('failure')))}"
+        text += f": {printable(str(status.io.get('failure')))}"
     return text
 
 
@@ -79,7 +79,7 @@ def compared(us: float, error_us: float | None = None, other: str = "the flock")
 def summary(status: FlockStatus) -> list[tuple[str, str]]:
     """A status as rows of a name and a text, the warnings last."""
     rows = [
-        ("member", f"{clean(status.name)}, node {status.node:012x}, at {clean(status.address or 'no socket')}"),
+        ("member", f"{printable(status.name)}, node {status.node:012x}, at {printable(status.address or 'no socket')}"),
         ("state", state_text(status)),
         ("clock", offset_text(status)),
         ("correction", f"rate {ppm(status.rate_ppm)}, slew {ppm(status.slew_ppm + status.utc_slew_ppm)}"),
@@ -165,6 +165,6 @@ class _PeerTable:
             if peer.verdict == "wrong" and peer.name not in self._wrong:
                 texts["verdict"] = "recovered"
                 styles = {}
-            cells = (Text(clean(texts[heading]), styles.get(heading, "")) for heading in shown)
+            cells = (Text(printable(texts[heading]), styles.get(heading, "")) for heading in shown)
             table.add_row(*cells, style="" if peer.is_heard else "dim")
         return table

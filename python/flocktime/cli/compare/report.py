@@ -7,7 +7,7 @@ import textwrap
 from collections.abc import Iterator
 from typing import Any, Final
 
-from flocktime.cli._shared.console import escaped
+from flocktime._common.quoting import printable, shortened
 from flocktime.cli.compare.comparison import Comparison
 from flocktime.cli.compare.differences import Example
 from flocktime.cli.compare.moments import text_of
@@ -73,12 +73,12 @@ def _examples(kind: str, examples: list[Example]) -> Iterator[str]:
     if examples:
         yield f"Examples of {kind}:"
     for each in examples:
-        key = "No key" if each.key is None else _shortened(each.key)
+        key = "No key" if each.key is None else shortened(each.key, 2 * WIDTH)
         yield f"  {key}, from {text_of(each.window_start)} to {text_of(each.window_end)}"
         if each.old is not None:
-            yield f"    old: {_shortened(each.old)}"
+            yield f"    old: {shortened(each.old, 2 * WIDTH)}"
         if each.new is not None:
-            yield f"    new: {_shortened(each.new)}"
+            yield f"    new: {shortened(each.new, 2 * WIDTH)}"
 
 
 def _cuts(found: Comparison) -> Iterator[str]:
@@ -111,9 +111,5 @@ def _optional(time: int | None) -> str | None:
     return None if time is None else text_of(time)
 
 
-def _shortened(text: str) -> str:
-    return escaped(text if len(text) <= 2 * WIDTH else f"{text[: 2 * WIDTH]}...")
-
-
 def _wrapped(text: str) -> str:
-    return textwrap.fill(escaped(text), WIDTH, break_on_hyphens=False, break_long_words=False)
+    return textwrap.fill(printable(text), WIDTH, break_on_hyphens=False, break_long_words=False)

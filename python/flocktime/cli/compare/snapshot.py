@@ -9,7 +9,8 @@ from contextlib import AbstractContextManager, ExitStack, closing, contextmanage
 from pathlib import Path
 from typing import Any, Final, NamedTuple
 
-from flocktime.cli._shared.console import CommandError, escaped, require
+from flocktime._common.quoting import printable
+from flocktime.cli._shared.console import CommandError, require
 from flocktime.stream._table.connecting import Location
 from flocktime.stream._table.database import WAIT_S, Rows, shown
 from flocktime.stream._table.postgresql import connection_settings
@@ -134,4 +135,4 @@ def _are_equal_json(one: str | None, other: str | None) -> bool:
 
 
 def _first_line(error: Exception) -> str:
-    return escaped(str(error).partition("\n")[0])
+    return printable(str(error).partition("\n")[0])

@@ -7,7 +7,7 @@ from collections.abc import Iterator
 from typing import Final, NamedTuple
 
 from flocktime._common.errors import short_repr
-from flocktime.cli._shared.console import escaped
+from flocktime._common.quoting import printable
 from flocktime.cli.compare._catalogue import StoredView, views_on
 from flocktime.cli.compare.differences import SAME_KEY
 from flocktime.cli.compare.moments import literal, text_of, time_of
@@ -112,7 +112,7 @@ class Views:
         if any(self._has_earlier_tables(view) for view in self._views):
             # A new view would lack the earlier tables of that complex view.
             old = f"{self._old.sql} WHERE {self._before(cut)}"
-            return escaped(f"-- Take {old}, and {' '.join(self._new_rows(cut).splitlines())}.")
+            return printable(f"-- Take {old}, and {' '.join(self._new_rows(cut).splitlines())}.")
         query = self._query([Branch(self._old.name)], {self._old.name: self._old.sql}, ["*"], cut)
         name = self._new.in_same_schema(f"{self._new.name}_view")
         return f"CREATE VIEW {name} AS\n{query};"

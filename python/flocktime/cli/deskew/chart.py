@@ -15,7 +15,7 @@ import matplotlib as mpl
 from matplotlib.figure import Figure
 from matplotlib.lines import Line2D
 
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.cli.sim.plot import STYLE
 from flocktime.replay._skew.clocks import clocks_of
 from flocktime.replay._skew.messages import NO_RESPONSE

@@ -12,7 +12,7 @@ from contextlib import contextmanager
 from pathlib import Path
 from typing import Final
 
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.cli._shared.console import CommandError, check_writable, picture, require
 from flocktime.cli._shared.trace_options import (
     FILE_FAILED,

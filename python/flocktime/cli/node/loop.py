@@ -14,7 +14,7 @@ from types import FrameType
 from typing import Final
 
 from flocktime import ClockError, EpochError, Timestamp
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import handling, stop_signals
 from flocktime.cli._shared.status_text import state_text
@@ -149,7 +149,7 @@ def collect_warnings(events: Events) -> Iterator[None]:
         while not events.empty():
             event = events.get()
             if isinstance(event, logging.LogRecord):
-                print(f"flocktime node: warning: {clean(event.getMessage())}", file=sys.stderr)
+                print(f"flocktime node: warning: {printable(event.getMessage())}", file=sys.stderr)
         raise
     finally:
         logger.removeHandler(handler)

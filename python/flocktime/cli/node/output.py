@@ -14,7 +14,7 @@ from dataclasses import asdict
 from datetime import UTC, datetime
 from typing import TYPE_CHECKING, Any, Self, TextIO
 
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime.cli._shared.platforms import reader_has_gone
 from flocktime.cli._shared.status_text import offset_text, ppm, state_text, status_table
 from flocktime.flock import Flock, FlockStatus, StateChange
@@ -65,7 +65,7 @@ class TextOutput(Output):
 
     def started(self, flock: Flock, status_address: str | None) -> None:
         served = "" if status_address is None else f", status on {status_address}"
-        self._write(f"{clean(flock.name)} listens on {flock.address}{served}", flock.status())
+        self._write(f"{printable(flock.name)} listens on {flock.address}{served}", flock.status())
 
     def changed(self, change: StateChange, status: FlockStatus) -> None:
         state = state_text(status) if status.state == change.state else change.state
@@ -88,13 +88,13 @@ class TextOutput(Output):
             if self._has_advised:
                 return
             self._has_advised = True
-        self._write(f"warning: {clean(text)}", status)
+        self._write(f"warning: {printable(text)}", status)
 
     def note(self, message: str) -> None:
-        self._stderr.write(f"flocktime node: {clean(message)}")
+        self._stderr.write(f"flocktime node: {printable(message)}")
 
     def stopped(self, reason: str) -> None:
-        self._stdout.write(f"{_utc(None)} {clean(reason)}")
+        self._stdout.write(f"{_utc(None)} {printable(reason)}")
 
     def _write(self, text: str, status: FlockStatus) -> None:
         self._stdout.write(f"{_utc(status.time_us)} {text}")
@@ -131,7 +131,7 @@ class JsonOutput(Output):
 
 def _member_prefix(status: FlockStatus) -> str:
     """How the member's warnings about its ``problems`` begin. A node has only one member, so its log omits the name."""
-    return f"flock member {clean(status.name)}: "
+    return f"flock member {printable(status.name)}: "
 
 
 def _json(event: str, time_us: int | None = None, **values: Any) -> str:
@@ -186,14 +186,14 @@ class TableOutput(Output):
             self.note(f"warning: {message}")
 
     def note(self, message: str) -> None:
-        self._notes.append(clean(message))
+        self._notes.append(printable(message))
         if self._latest is not None:
             self.status(self._latest)
 
     def stopped(self, reason: str) -> None:
         with self._ignore_closed_terminal():
             self._live.stop()
-            self._console.print(clean(reason), markup=False)
+            self._console.print(printable(reason), markup=False)
 
     @contextmanager
     def _ignore_closed_terminal(self) -> Iterator[None]:

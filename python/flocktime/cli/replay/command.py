@@ -10,7 +10,7 @@ from itertools import accumulate
 from pathlib import Path
 from typing import Final
 
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import Files
 from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, input_file, inputs, limits

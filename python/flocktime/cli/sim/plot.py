@@ -10,7 +10,7 @@ from typing import Any, Final
 import matplotlib as mpl
 from matplotlib.figure import Figure
 
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.simulation import Outcome, Sample
 
 #: More would be closer than pixels.

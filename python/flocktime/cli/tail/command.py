@@ -6,7 +6,7 @@ import argparse
 import sys
 from typing import Final
 
-from flocktime._parsing.quoting import printable
+from flocktime._common.quoting import printable
 from flocktime.cli._shared.console import require
 from flocktime.cli._shared.trace_options import NOTHING_COMPARED, add_limits, add_trace_files, inputs, limits
 from flocktime.cli.tail.report import as_json, show

@@ -12,7 +12,7 @@ from contextlib import suppress
 from typing import Any, Final
 
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime._process.callers import Address, text_of
 from flocktime._process.log import is_due, logger
 from flocktime.integrations._shared import notices, unconnected
@@ -194,5 +194,5 @@ def _report(error: ClockError) -> None:
             logging.ERROR,
             "messages carry no timestamps for now, so events may be out of order: %s: %s",
             type(error).__name__,
-            clean(str(error)),
+            printable(str(error)),
         )

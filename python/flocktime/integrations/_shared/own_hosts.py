@@ -10,7 +10,7 @@ from ipaddress import ip_network
 from typing import Any, Final
 from weakref import WeakValueDictionary
 
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime._process.callers import Address, Network, address_of, public_caller
 from flocktime._process.log import is_due, logger
 from flocktime.integrations._shared.notices import report_from_client
@@ -73,7 +73,7 @@ def check_skipped(host: str, peer: Callable[[], Any]) -> None:
     if address is not None and _is_own(str(address)) and host not in _METADATA_SERVERS:
         _reported.add(host)
         report_from_client(
-            f"requests to {clean(host)} carry no timestamps, although it has the private address {address}, so events may be "
+            f"requests to {printable(host)} carry no timestamps, although it has the private address {address}, so events may be "
             f"out of order. If the host is yours, call instrument(hosts=[{host!r}])"
         )
 
@@ -90,7 +90,7 @@ def warn_of_stranger(address: Address) -> None:
             "ignored the timestamp of a request from the public address %s, so events may be out of order. If that address is "
             "yours, pass its network in instrument(hosts=[...]). If one of your services forwards its caller's address, add the "
             "explicit middleware here, without private_only",
-            clean(str(address)),
+            printable(str(address)),
         )
 
 

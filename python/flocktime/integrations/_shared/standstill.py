@@ -7,7 +7,7 @@ from datetime import timedelta
 from typing import Final
 
 from flocktime import Clock, ClockError
-from flocktime._common.errors import clean
+from flocktime._common.quoting import printable
 from flocktime._process.monotonic import monotonic_ns
 from flocktime.integrations._shared import notices
 from flocktime.integrations._shared.refusals import PERIOD_S
@@ -39,7 +39,7 @@ def warn_if_ahead(clock: Clock) -> None:
         "Peers with a drift limit of %g s reject them for another %.1f s, so events may be out of order. Wait, or start a new "
         "epoch (docs/operations/runbook-wrong-clock.md). A restart without a host page also helps, but new events then "
         "sort before earlier events.",
-        clean(clock.name) if clock.name else "this process",
+        printable(clock.name) if clock.name else "this process",
         ahead.total_seconds(),
         limit.total_seconds(),
         (ahead - limit).total_seconds(),

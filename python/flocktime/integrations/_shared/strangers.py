@@ -11,7 +11,8 @@ from datetime import timedelta
 from typing import Any, Final
 
 from flocktime import Clock, DriftError, EpochError, HeaderError, Timestamp, TimestampRefused
-from flocktime._common.errors import clean, duration_text
+from flocktime._common.errors import duration_text
+from flocktime._common.quoting import printable
 from flocktime._process.callers import Address
 from flocktime.integrations._shared.context import ignored, untrusted
 
@@ -47,9 +48,7 @@ def check_flock_header(clock: Clock, header: str, origin: Origin) -> None:
         return  # the flock verifies the signature
     find_stranger, sender, request = origin
     if (address := find_stranger(clock, sender, request)) is not None:
-        message = (
-            f"it is not signed, and comes from the public address {clean(str(address))}. Give all members a cluster key"
-        )
+        message = f"it is not signed, and comes from the public address {printable(str(address))}. Give all members a cluster key"
         raise HeaderError(message, reason="unauthenticated")
 
 
@@ -79,7 +78,7 @@ def _refusal(clock: Clock, sent: Timestamp, address: Address) -> TimestampRefuse
     """Return the error for a timestamp that exceeds the limits of a public caller."""
     subject, caller = (
         f"timestamp from node {sent.node:012x}",
-        f"a request from the public address {clean(str(address))}",
+        f"a request from the public address {printable(str(address))}",
     )
     limit = clock.max_drift
     if sent.epoch > clock.epoch or limit is None:

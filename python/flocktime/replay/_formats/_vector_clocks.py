@@ -14,7 +14,7 @@ from collections import Counter, defaultdict
 from collections.abc import Iterator, Sequence
 from dataclasses import dataclass
 
-from flocktime._parsing.quoting import quoted
+from flocktime._common.quoting import quoted
 from flocktime._parsing.wall_times import WrittenTime, anchor_us, in_one_order, without_false_offsets
 from flocktime.replay._formats._packed_clocks import PackedClocks
 from flocktime.replay._judgement import resolution_us

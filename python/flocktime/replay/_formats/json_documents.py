@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from typing import Any, Final, NamedTuple
 
-from flocktime._parsing.quoting import quoted
+from flocktime._common.quoting import quoted
 from flocktime.replay._recording import LogError
 
 #: The key under which an object's line number is inserted in a multi-line document. No trace format uses this key.

@@ -20,7 +20,7 @@ from itertools import islice
 from sys import intern
 from typing import Any, Final
 
-from flocktime._parsing.quoting import quoted
+from flocktime._common.quoting import quoted
 from flocktime._parsing.wall_times import WrittenTime, exact_time, find_time
 from flocktime.replay._formats._vector_clocks import Entry, own_entry_missing
 from flocktime.replay._formats.json_documents import DECODER, described
