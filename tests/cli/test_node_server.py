@@ -13,11 +13,11 @@ from contextlib import suppress
 
 import pytest
 
+from flocktime._process.deadline import Deadline
 from flocktime.cli._shared.tcp import Address
 from flocktime.cli.node import server as module
 from flocktime.cli.node.deadlines import DeadlineReader, DeadlineWriter
 from flocktime.cli.node.server import StatusServer
-from flocktime.events._waiting import Deadline
 from flocktime.flock import Flock, FlockStatus
 from tests.addresses import silent_peer
 

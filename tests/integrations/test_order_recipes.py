@@ -37,7 +37,7 @@ def address(host: str) -> str:
 
 def timeouts_stretched(factor: float):
     """Within this context, each timeout of ``Progress`` lasts ``factor`` times as long, because its clock is scaled."""
-    return patch("flocktime.events._waiting.monotonic", lambda: time.monotonic() / factor)
+    return patch("flocktime._process.deadline.monotonic", lambda: time.monotonic() / factor)
 
 
 def pg_ctl(host: str, *arguments: str) -> None:

@@ -4,7 +4,7 @@ from functools import partial
 
 import pytest
 
-from flocktime.events._waiting import Deadline
+from flocktime._process.deadline import Deadline
 from flocktime.order import CausalBuffer, CausalBufferFull, VersionVector
 from tests.order.causal_messages import handle_all, past, take
 

@@ -18,7 +18,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from flocktime.events._waiting import Deadline
+from flocktime._process.deadline import Deadline
 from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector
 from flocktime.order import _poll as poll
 from flocktime.order import _progress as progress

@@ -13,9 +13,10 @@ import pytest
 import time_machine
 
 from flocktime import Clock, EventBuffer, NotReady, WaitTimeout
+from flocktime._process.deadline import Deadline
 from flocktime.cli.node.deadlines import DeadlineReader
 from flocktime.events import BufferEmpty, BufferFull
-from flocktime.events._waiting import Deadline, take
+from flocktime.events._waiting import take
 from flocktime.flock import Flock
 from flocktime.order import NotApplied, Progress, VersionVector
 from flocktime.testing import ManualSource

@@ -19,9 +19,10 @@ from flocktime._common.buffer_errors import (
     full_error,
 )
 from flocktime._common.errors import no_timestamp_error
+from flocktime._process.deadline import Deadline
 from flocktime._process_clock import get_process_clock, holders_of_type, register_holder
 from flocktime.events._typed import Event, TypedBuffer
-from flocktime.events._waiting import Deadline, wait, wait_async
+from flocktime.events._waiting import wait, wait_async
 
 if TYPE_CHECKING:
     from flocktime._backend import Clock

@@ -22,6 +22,7 @@ from functools import partial
 from typing import TYPE_CHECKING, Literal
 
 from flocktime._common.buffer_errors import forked_wait_error
+from flocktime._process.deadline import Deadline
 from flocktime._process.monotonic import monotonic
 
 if TYPE_CHECKING:
@@ -43,24 +44,6 @@ _asleep: set[Waker] = set()
 
 #: On Windows, a waiting thread notices Ctrl-C within this many seconds.
 _SLICE_S = 0.1
-
-
-class Deadline:
-    """A deadline that expires ``seconds`` after it is created, or never if ``seconds`` is ``None``."""
-
-    __slots__ = ("_began", "_seconds")
-
-    def __init__(self, seconds: float | None) -> None:
-        self._seconds = seconds
-        self._began = monotonic()
-
-    def waited(self) -> float:
-        """The seconds since the wait began."""
-        return monotonic() - self._began
-
-    def left(self) -> float | None:
-        """The seconds that are left, at least 0; ``None`` for no limit."""
-        return None if self._seconds is None else max(0.0, self._seconds - self.waited())
 
 
 def take[T](queue: SimpleQueue[T], timeout: float | None) -> T:

@@ -17,8 +17,8 @@ from flocktime._backend import FlockMember
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import FlockError, NotReady
 from flocktime._process.cancel_scopes import delaying_cancellation
+from flocktime._process.deadline import Deadline
 from flocktime._process.monotonic import greenlet_sleep
-from flocktime.events._waiting import Deadline
 from flocktime.flock._arguments import peer_names
 from flocktime.flock._problems import problems, suspects_text
 from flocktime.flock.status import FlockState, FlockStatus, StateChange, Suspect

@@ -15,10 +15,11 @@ from weakref import WeakSet
 
 from flocktime._common.arguments import seconds
 from flocktime._common.errors import short_repr
+from flocktime._process.deadline import Deadline
 from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
-from flocktime.events._waiting import Deadline, take
+from flocktime.events._waiting import take
 from flocktime.order._poll import PATIENCE_S, Poll
 from flocktime.order.version_vector import VersionVector, check_name, check_position, covers, log_of
 

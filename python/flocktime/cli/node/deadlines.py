@@ -8,7 +8,7 @@ import socket
 import time
 from typing import Any, Final
 
-from flocktime.events._waiting import Deadline
+from flocktime._process.deadline import Deadline
 
 #: How long a writer waits after the connection has accepted nothing.
 _PAUSE_S: Final = 0.01

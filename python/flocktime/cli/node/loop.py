@@ -15,12 +15,13 @@ from typing import Final
 
 from flocktime import ClockError, EpochError, Timestamp
 from flocktime._common.quoting import printable
+from flocktime._process.deadline import Deadline
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.platforms import handling, stop_signals
 from flocktime.cli._shared.status_text import state_text
 from flocktime.cli.node.files import ReadFailed, WatchedFile
 from flocktime.cli.node.output import Output
-from flocktime.events._waiting import Deadline, take
+from flocktime.events._waiting import take
 from flocktime.flock import Flock, StateChange
 from flocktime.flock._problems import replaced_text
 from flocktime.web._verdict import ENDED

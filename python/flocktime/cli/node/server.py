@@ -13,9 +13,9 @@ from http.server import BaseHTTPRequestHandler
 from socketserver import TCPServer, ThreadingMixIn
 from typing import Any, Final
 
+from flocktime._process.deadline import Deadline
 from flocktime.cli._shared.tcp import Address
 from flocktime.cli.node.deadlines import DeadlineReader, DeadlineWriter
-from flocktime.events._waiting import Deadline
 from flocktime.flock import Flock
 from flocktime.flock._metrics import as_text
 from flocktime.web._files import Response, refusal, refuse, static_file

@@ -18,10 +18,11 @@ from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import ClockError
 from flocktime._process.celery_exit import call_at_celery_exit
+from flocktime._process.deadline import Deadline
 from flocktime._process.log import is_due
 from flocktime._process.monotonic import monotonic
 from flocktime.events import BufferClosed, BufferFull, EventBuffer
-from flocktime.events._waiting import Deadline, Waker, wait
+from flocktime.events._waiting import Waker, wait
 from flocktime.integrations._shared.carriers import clock_and_flock
 from flocktime.integrations._shared.notices import report
 from flocktime.integrations.logging._drafts import Draft, formatted
