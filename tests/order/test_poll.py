@@ -5,7 +5,7 @@ from __future__ import annotations
 from itertools import pairwise
 from random import Random
 
-from flocktime.order._poll import LONGEST_S, PATIENCE_S, SHORTEST_S, Poll
+from flocktime.order._progress import LONGEST_S, PATIENCE_S, SHORTEST_S, Poll
 from tests.reach import sometimes
 
 

@@ -19,8 +19,7 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from flocktime._process.deadline import Deadline
-from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector
-from flocktime.order import _poll as poll
+from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector, _progress
 from flocktime.order import _progress as progress
 from tests.buffers import TIMEOUT_S, Running, together
 from tests.order.causal_messages import Counted, few_names, holds, small
@@ -30,7 +29,7 @@ from tests.processes.children import forked
 @pytest.fixture(autouse=True)
 def _no_second_chance(monkeypatch: pytest.MonkeyPatch) -> None:
     """Waiters look again after a second. Here they do not, so that a wake-up that is missing fails the test."""
-    monkeypatch.setattr(poll, "PATIENCE_S", 10 * TIMEOUT_S)
+    monkeypatch.setattr(_progress, "PATIENCE_S", 10 * TIMEOUT_S)
     monkeypatch.setattr(progress, "PATIENCE_S", 10 * TIMEOUT_S)
 
 

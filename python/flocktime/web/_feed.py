@@ -1,4 +1,4 @@
-"""``EventFeed``: a service's latest events, for any number of browsers.
+"""``EventFeed``: a service's latest events, as server-sent events for any number of browsers.
 
 A reader's only state is its position: the last timestamp that it received, as hexadecimal digits, which sort like timestamps.
 Resuming after a lost connection therefore works like any other read, and a slow reader uses no memory here.
@@ -6,12 +6,15 @@ Resuming after a lost connection therefore works like any other read, and a slow
 
 from __future__ import annotations
 
+import json
 import signal
 import time
 from bisect import bisect_right
 from collections import OrderedDict
 from collections.abc import AsyncIterator, Iterable, Mapping
+from datetime import date
 from functools import cache
+from hashlib import blake2b
 from types import MappingProxyType
 from typing import TYPE_CHECKING, Any, ClassVar, Final, NamedTuple
 
@@ -22,7 +25,6 @@ from flocktime._process.fork_lock import fork_safe_lock
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream.outcomes import Aside, Pane
-from flocktime.web._messages import COMMENT, OPENING, RECONNECT, WATERMARK, content, gap, id_of, message
 from flocktime.web._positions import (
     START,
     SentByServer,
@@ -56,7 +58,16 @@ MAX_LAG_US: Final = 1_000_000
 WARNING_S: Final = 60.0
 #: The readers of a feed check once in this many seconds whether the server is stopping. A check costs as much as a delivery.
 STOP_CHECK_S: Final = 0.05
-
+#: The longest JSON text of an event, in bytes.
+MAX_DATA: Final = 1 << 16
+#: The content of a message that says: all later events have greater ids.
+WATERMARK: Final = b"event: watermark\ndata: null\n"
+#: Readers ignore it. It shows that the connection works.
+COMMENT: Final = b":\n\n"
+#: Begins a response. An ``EventSource`` waits so many milliseconds before it reconnects.
+OPENING: Final = b"retry: 1000\n\n"
+#: Ends a response that has reached its time limit. Nothing has failed, so the reader reconnects sooner.
+RECONNECT: Final = b"retry: 250\n: reconnect\n\n"
 
 #: For all feeds. A signal handler may fork while its thread holds the lock.
 _lock: Final = fork_safe_lock()
@@ -487,3 +498,71 @@ def _position(timestamp: Timestamp) -> bytes:
 
 def _now() -> bytes:
     return _position(Timestamp(time.time_ns() // 1000))
+
+
+def content(event: Any) -> bytes:
+    """An event, pane or aside without its id.
+
+    Raises:
+        ValueError: it has more than ``MAX_DATA`` bytes as JSON.
+        Exception: it cannot be written as JSON.
+    """
+    if isinstance(event, Pane):
+        return _lines("pane", _pane(event))
+    if isinstance(event, Aside):
+        error = None if event.error is None else f"{type(event.error).__name__}: {event.error}"
+        return _lines("aside", {"reason": event.reason, "record": event.record, "lead": event.lead, "error": error})
+    return _lines("event", event)
+
+
+def gap(after: bytes, until: bytes) -> bytes:
+    """Says that events after one position and up to another one may be missing."""
+    return message(until, _lines("gap", {"after": after.decode(), "until": until.decode()}))
+
+
+def message(position: bytes, lines: bytes) -> bytes:
+    """The message at a position: 32 hexadecimal digits."""
+    return b"id: %b\n%b\n" % (position, lines)
+
+
+def id_of(message: bytes) -> bytes:
+    """The position of a message."""
+    return message[4:36]
+
+
+def _pane(pane: Pane) -> dict[str, Any]:
+    names = {"window": _window(pane), "series": _digest(_typed.encode([pane.key, *pane.value]))}
+    return pane._asdict() | names | {"replaces": [_window(old) for old in pane.replaces]}
+
+
+def _window(pane: Pane) -> str:
+    """A short text that identifies the key and window of a pane, also after a restart."""
+    return _digest(_json([pane.key, pane.epoch, pane.start, pane.end, *pane.value]))
+
+
+def _digest(text: str) -> str:
+    return blake2b(text.encode(), digest_size=12).hexdigest()
+
+
+def _lines(kind: str, value: Any) -> bytes:
+    text = _json(value)
+    if len(text) > MAX_DATA:
+        raise ValueError(f"it has {len(text)} bytes as JSON; the limit is {MAX_DATA}. Publish a reference to it")
+    return f"event: {kind}\ndata: {text}\n".encode()
+
+
+def _json(value: Any) -> str:
+    """JSON in one line of ASCII. Browsers refuse NaN and infinity, so that these become ``null``."""
+    try:
+        return _strict.encode(value)
+    except ValueError:
+        return _strict.encode(json.loads(json.dumps(value, default=_text), parse_constant=lambda _: None))
+
+
+def _text(value: Any) -> str:
+    return value.isoformat() if isinstance(value, date) else str(value)
+
+
+_strict: Final = json.JSONEncoder(default=_text, allow_nan=False)
+#: Tells an object from its text: a ``UUID`` is another key.
+_typed: Final = json.JSONEncoder(default=lambda value: [type(value).__name__, _text(value)])
