@@ -10,7 +10,6 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka import _pace, _reader
-from flocktime.stream.kafka._following import backlog as _backlog
 from tests.stream.kafka_cluster import START_MS, Cluster
 
 COUNTS = fs.Stream(time="at", unit="ms", max_delay=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())
@@ -60,7 +59,7 @@ class LimitedCluster(Cluster):
 def cluster(monkeypatch):
     cluster = LimitedCluster(monkeypatch)
     monkeypatch.setattr(_reader, "time", SimpleNamespace(time=lambda: START_MS / 1000 + cluster.now))
-    for module in _backlog, _reader:
+    for module in _pace, _reader:
         monkeypatch.setattr(module, "MOST", POLL)
     monkeypatch.setattr(_pace.Pace, "_MOST", POLL)
     monkeypatch.setattr(_pace.TablePace, "_MOST", 5 * POLL)
