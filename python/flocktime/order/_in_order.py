@@ -8,7 +8,7 @@ from __future__ import annotations
 import queue
 import threading
 import weakref
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -20,6 +20,7 @@ from flocktime._process.monotonic import monotonic
 from flocktime.events import EventBuffer, ForkedBuffer
 from flocktime.events._waiting import Waker, take
 from flocktime.order._feeds import Feeds, Inbox
+from flocktime.order._query_run import QueryRun, pass_released
 from flocktime.order.merge import Ordered, Watermark
 
 
@@ -339,3 +340,25 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
         if not self._reading.close():
             return []
         return [*self._merge.released()]  # Avoid list(), because Ctrl-C after that call could lose the events
+
+    def _feed_query(self, run: QueryRun, tick_s: float) -> Iterator[None]:
+        """Pass all events to a stream query, and a watermark every ``tick_s`` seconds. Yield the query's steps.
+
+        This is the only private method that ``flocktime.stream`` calls.
+        """
+        feeds = self._reading.feeds
+        feeds.tick_every(tick_s)
+        yield from pass_released(feeds, run)
+        while self._reading.release():
+            yield from pass_released(feeds, run)
+            if feeds.short_path.unused:
+                yield from run.steps(self._passing_through(run))
+
+    def _passing_through(self, run: QueryRun) -> Iterator[Any]:
+        """Yield the events that are released on the short path (see ``_short_path.py``).
+
+        One iterator covers many waits for input, so that the query's hot loop keeps running. Restarting that loop costs more
+        than adding an event.
+        """
+        while self._reading.pass_through():
+            yield from run.unless_finished(self._merge.for_query)

@@ -5,7 +5,7 @@ from __future__ import annotations
 import math
 import weakref
 from collections import deque
-from collections.abc import AsyncIterable
+from collections.abc import AsyncIterable, AsyncIterator
 from contextlib import suppress
 from datetime import timedelta
 from functools import partial
@@ -18,6 +18,7 @@ from flocktime._process.monotonic import monotonic
 from flocktime.events import EventBuffer
 from flocktime.events._waiting import wake_task
 from flocktime.order._feeds import Feeds
+from flocktime.order._query_run import QueryRun, pass_released
 from flocktime.order._unread import ReturnedIfUnread
 from flocktime.order.merge import Ordered, Watermark
 
@@ -280,3 +281,13 @@ class in_order_async:  # noqa: N801  # The name is in lower case, like ``in_orde
 
     def _take_back(self, events: list[Ordered]) -> None:
         self._merge.ready = iter(events)
+
+    async def _feed_query(self, run: QueryRun, tick_s: float) -> AsyncIterator[None]:
+        """The asyncio version of ``in_order._feed_query``."""
+        feeds = self._reading.feeds
+        feeds.tick_every(tick_s)
+        while True:
+            for _ in pass_released(feeds, run):
+                yield
+            if not await self._reading.release():
+                return
