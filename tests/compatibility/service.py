@@ -12,8 +12,9 @@ from collections.abc import Iterator
 from typing import Any
 
 import flocktime.stream as fs
-from flocktime import Clock, Flock
+from flocktime import Clock, Flock, Timestamp
 from flocktime.integrations.headers import extract, inject
+from flocktime.order import Ordered, VersionVector
 from flocktime.stream.redis import Writer, results
 from flocktime.testing import ManualSource, SkewedSource
 from tests.redis_streams.server import connect
@@ -23,6 +24,15 @@ QUERY = (
     fs.Stream(time="flocktime", max_delay=10, max_lead=5)
     .window(fs.Tumbling(60))
     .agg(steps=fs.collect("step"), versions=fs.distinct("version"), median=fs.quantile("step", 0.5))
+)
+#: The checkpoint of this query contains tuple keys and the classes of ``flocktime.order``.
+ORDER_QUERY = (
+    fs.Stream(time="flocktime", max_delay=10, max_lead=5)
+    .window(fs.Tumbling(60), by=lambda event: ("shop", event["step"] % 2))
+    .agg(
+        events=fs.collect(lambda event: Ordered(Timestamp(event["step"]), event["step"], 0, False, None, ())),
+        after=fs.first(lambda event: VersionVector({"steps": event["step"]})),
+    )
 )
 
 
@@ -75,14 +85,23 @@ class Service:
         """The values of the panes up to the next bad entry."""
         return [pane.value for pane in _until_a_bad_entry(url)]
 
+    def collect_order(self, url: str) -> list[Any]:
+        """The keys and values of ``ORDER_QUERY`` up to the next bad entry. The keys and version vectors are a ``repr``."""
+        panes = _until_a_bad_entry(url, ORDER_QUERY, classes=[Ordered, VersionVector])
+        return sorted(
+            [repr(pane.key), [each.event for each in pane.value["events"]], repr(pane.value["after"])] for pane in panes
+        )
+
     def follow(self, url: str, database: str) -> None:
         """Store the panes up to the next bad entry."""
         fs.Table(database, "results").follow(_until_a_bad_entry(url))
 
 
-def _until_a_bad_entry(url: str) -> Iterator[fs.Pane]:
+def _until_a_bad_entry(url: str, query: fs.Query = QUERY, **options: Any) -> Iterator[fs.Pane]:
     stop = threading.Event()
-    return results(QUERY, connect(url), "events", name="steps", retention=None, aside=lambda _: stop.set(), stop=stop)
+    return results(
+        query, connect(url), "events", name="steps", retention=None, aside=lambda _: stop.set(), stop=stop, **options
+    )
 
 
 def main() -> None:

@@ -193,6 +193,25 @@ def test_redis_query(first: Version, second: Version, has_table: bool, start: St
 
 
 @pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")
+@in_both_directions
+def test_redis_checkpoint_with_classes(first: Version, second: Version, start: Start) -> None:
+    """A checkpoint with tuple keys, ``Ordered`` tuples and version vectors loads in the other version."""
+    with Server() as redis:
+        for version, steps in (first, [10, 11]), (second, [20, 21, 100]):
+            for step in steps:
+                time_ms = START_MS + 1000 * step
+                fields = {"flocktime": str(Timestamp(1000 * time_ms)), "json": json.dumps({"step": step})}
+                redis.client.xadd("events", fields, id=f"{time_ms}-0")
+            redis.client.xadd("events", {"json": "bad"})
+            panes = start(version).call("collect_order", redis.url)
+            redis.client.xtrim("events", 0, approximate=False)
+    assert panes == [
+        ["('shop', 0)", [10, 20], "VersionVector({'steps': 10})"],
+        ["('shop', 1)", [11, 21], "VersionVector({'steps': 11})"],
+    ]
+
+
+@pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")
 def test_the_previous_collector_reads_resent_entries(start: Start) -> None:
     """Neither the mark of an entry nor a stored retention disturbs it."""
     with Server() as redis:

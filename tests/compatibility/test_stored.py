@@ -25,6 +25,7 @@ from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page import records
 from tests.compatibility import kafka_job, traces
 from tests.compatibility.formats import NAMES
+from tests.compatibility.pickles import attributes
 from tests.compatibility.record import LOG, forms
 from tests.compatibility.releases import (
     Readings,
@@ -165,6 +166,15 @@ def test_outcome(file: Path) -> None:
     outcome = Outcome.from_dict(saved)
     assert_contains(outcome.as_dict(), saved)
     assert Outcome.from_dict(outcome.as_dict()) == outcome
+
+
+@stored("pickles/*.pickle")
+def test_pickle(file: Path) -> None:
+    """A pickled delivery, status or outcome has the values that it had in its release."""
+    expected = json.loads(file.with_suffix(".json").read_text())
+    if file.stem == "status":
+        expected["reference"].pop("older_members", None)  # Releases after 0.14.0 do not have this attribute.
+    assert_contains(attributes(pickle.loads(file.read_bytes())), expected)
 
 
 @stored("timestamps.json")

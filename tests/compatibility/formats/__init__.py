@@ -12,6 +12,7 @@ PRIVATE = (
     "kafka_timing",
     "log_record",
     "pickled_run",
+    "pickled_values",
     "saved_incomplete",
     "saved_order",
     "saved_run",

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Iterable, Mapping
 from heapq import heapify, heappop, heappush
 from typing import Final
@@ -13,6 +14,9 @@ from flocktime.order.version_vector import log_of
 #: released messages.
 SWEEP: Final = 1_000
 _NO_POSITIONS: Final[Mapping[str, int]] = {}
+
+# A pickled ``Delivery`` can contain a ``Held``. Up to 0.14.0, the pickle refers to this module by its former name.
+sys.modules["flocktime.order.held"] = sys.modules[__name__]
 
 
 class Held:
