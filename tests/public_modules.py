@@ -12,6 +12,20 @@ from unittest.mock import patch
 from tests.repository import ROOT
 
 POLICY = ROOT / "docs/operations/compatibility.md"
+#: Internal modules without an underscore. Stored pickles contain their names, so they must never be renamed.
+NAMED_BY_PICKLES = {
+    "flocktime.flock.status",
+    "flocktime.order.delivery",
+    "flocktime.order.merge",
+    "flocktime.order.version_vector",
+    "flocktime.simulation.outcome",
+    "flocktime.stream.folds",
+    "flocktime.stream.outcomes",
+    "flocktime.stream.query",
+    "flocktime.stream.times",
+    "flocktime.stream.triggers",
+    "flocktime.stream.windows",
+}
 
 
 def public_modules() -> list[str]:

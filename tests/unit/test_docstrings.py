@@ -88,9 +88,9 @@ def run_examples(name: str) -> None:
     source = inspect.getsource(module)
     # doctest passes over a class whose __module__ is the package that exports it.
     exported = {
-        key: value.__doc__
+        key: value
         for key, value in vars(module).items()
-        if re.search(rf"\nclass {key}[(:]", source) and value.__module__ != name and value.__doc__
+        if re.search(rf"\nclass {key}[(:]", source) and value.__module__ != name
     }
     with patch.object(module, "__test__", exported, create=True):
         result = doctest.testmod(module)

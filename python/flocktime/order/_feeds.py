@@ -40,6 +40,7 @@ class FeedFailed(Exception):
         item: The invalid item that the feed yielded, or ``None`` if the feed raised an exception.
     """
 
+    __module__ = "flocktime.order"
     feed: int = -1
     item: Any = None
 

@@ -292,6 +292,8 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
     ['received', 'reserved']
     """
 
+    __module__ = "flocktime.order"
+
     def __init__(
         self,
         *feeds: Iterable[tuple[Timestamp, Any] | Watermark] | EventBuffer,

@@ -210,6 +210,8 @@ class in_order_async:  # noqa: N801  # The name is in lower case, like ``in_orde
     ['received', 'reserved']
     """
 
+    __module__ = "flocktime.order"
+
     def __init__(
         self,
         *feeds: AsyncIterable[tuple[Timestamp, Any] | Watermark] | EventBuffer,

@@ -51,6 +51,7 @@ class NotApplied(TimeoutError):
         waited: How long the wait took, in seconds.
     """
 
+    __module__ = "flocktime.order"
     missing: VersionVector = VersionVector()
     waited: float = 0.0
 
@@ -131,6 +132,8 @@ class Progress:
     >>> progress.missing(VersionVector({"orders/3": 1043}))
     VersionVector({'orders/3': 1043})
     """
+
+    __module__ = "flocktime.order"
 
     def __init__(self, logs: Iterable[str] | None = None, *, read: Callable[[str], Any] | None = None) -> None:
         if isinstance(logs, str):

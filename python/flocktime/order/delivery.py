@@ -1,4 +1,7 @@
-"""``Delivery`` is a message in a ``CausalBuffer``. ``Log`` is the buffer's state for the log that a message came from."""
+"""``Delivery`` is a message in a ``CausalBuffer``. ``Log`` is the buffer's state for the log that a message came from.
+
+This module is internal. Its name has no underscore because stored pickles of deliveries contain that name.
+"""
 
 from __future__ import annotations
 

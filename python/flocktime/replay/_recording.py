@@ -22,6 +22,8 @@ class LogError(ValueError):
         file: The path of the file. Empty if the log was not read from a path.
     """
 
+    __module__ = "flocktime.replay"
+
     def __init__(self, reason: str, line: int | None = None, file: str = "") -> None:
         super().__init__(reason, line, file)
         self.reason = reason

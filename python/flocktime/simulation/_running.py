@@ -32,6 +32,8 @@ _LATENCY: Final = re.compile(rf"{_NUMBER}/{_NUMBER}/{_NUMBER}/{_NUMBER}:(?P<plac
 class ScenarioError(FlockError, ValueError):
     """A scenario or a latency file is invalid. The message identifies the field or the line."""
 
+    __module__ = "flocktime.simulation"
+
 
 def simulate(scenario: Mapping[str, Any], seed: int = 1, progress: Progress | None = None) -> Outcome:
     """Simulate a flock. The same scenario and seed always produce the same outcome.

@@ -50,6 +50,8 @@ class Run:
     [(0, {'n': 2})]
     """
 
+    __module__ = "flocktime.stream"
+
     def __init__(self, query: QueryDefinition, max_open: int | None, stamped: bool) -> None:
         if max_open is None:
             # A batch closes no window before its input ends, so a limit would reject all remaining windows.

@@ -1,4 +1,7 @@
-"""Triggers, which control when a window emits early results and corrections."""
+"""Triggers, which control when a window emits early results and corrections.
+
+This module is internal. Its name has no underscore because stored pickles of queries contain that name.
+"""
 
 from __future__ import annotations
 

@@ -1,4 +1,7 @@
-"""Window types, which determine the records that are aggregated together."""
+"""Window types, which determine the records that are aggregated together.
+
+This module is internal. Its name has no underscore because stored pickles of queries contain that name.
+"""
 
 from __future__ import annotations
 

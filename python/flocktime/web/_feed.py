@@ -98,6 +98,8 @@ class EventFeed:
     >>> feed.publish(buffer.drain(), buffer.watermark)
     """
 
+    __module__ = "flocktime.web"
+
     #: The response headers for ``stream``. Without them, proxies and middleware buffer events, to send or compress many at once.
     HEADERS: ClassVar[Mapping[str, str]] = MappingProxyType(
         {

@@ -47,6 +47,8 @@ class LivePage:
     >>> page = LivePage(feed=EventFeed(), private_only=True)       # with FastAPI: app.mount("/flocktime", page)
     """
 
+    __module__ = "flocktime.web"
+
     def __init__(
         self,
         flock: Flock | None = None,

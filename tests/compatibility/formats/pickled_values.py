@@ -1,4 +1,4 @@
-"""Pickles of queries with each window, trigger and fold, of their outcomes, and a saved run with a ``WrongTime`` and tuple keys."""
+"""Pickled queries with each window, trigger and fold, their outcomes, and a saved run with a ``WrongTime`` and tuple keys."""
 
 from __future__ import annotations
 

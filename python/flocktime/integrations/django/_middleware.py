@@ -56,6 +56,7 @@ class FlocktimeMiddleware:
     >>> FLOCKTIME_CLOCK = "shop.clocks.clock"
     """
 
+    __module__ = "flocktime.integrations.django"
     sync_capable = True
     async_capable = True
 

@@ -63,6 +63,7 @@ class CausalBufferFull(Exception):
         position: The message's position in the log.
     """
 
+    __module__ = "flocktime.order"
     message: Any = None
     log: str = ""
     position: int = 0
