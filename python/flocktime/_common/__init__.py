@@ -1,4 +1,4 @@
-"""Errors with their messages, snapshots and small helpers, which both backends share. Users import them from ``flocktime``."""
+"""The Python half of the clock, which both backends share: exceptions, argument checks, statistics and the slower methods."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What the compiled backend calls when it is imported."""
+"""Adds the methods that are written in Python to the compiled classes. The compiled backend calls this module on import."""
 
 from __future__ import annotations
 

@@ -1,1 +1,1 @@
-"""What the readers of logs and of traces share."""
+"""Input helpers for the readers of logs and traces: opening files, parsing written times, and quoting input in messages."""

@@ -1,4 +1,4 @@
-"""How long a member runs: until it is closed, until its clock is freed, or until a new ``Flock`` needs its port or page.
+"""Runs a member until it is closed, until its clock is freed, or until a new ``Flock`` needs its port or page.
 
 A ``Flock`` holds its clock, so the member runs as long as either is in use.
 """

@@ -1,4 +1,4 @@
-"""What is wrong with a flock member, as sentences: for the log of its process, and for ``flocktime status``."""
+"""Describes the problems of a flock member in sentences, for the log of its process and for ``flocktime status``."""
 
 from __future__ import annotations
 

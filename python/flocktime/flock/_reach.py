@@ -1,4 +1,4 @@
-"""Which of its listed peers a member does not reach."""
+"""Finds the listed peers that a member does not reach."""
 
 from __future__ import annotations
 

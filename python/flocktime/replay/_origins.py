@@ -1,4 +1,4 @@
-"""Where spans were recorded: the name of each process, and the machine whose clock it reads."""
+"""Identifies the origin of spans: the name of each process, and the machine whose clock it reads."""
 
 from __future__ import annotations
 

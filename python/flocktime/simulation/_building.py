@@ -1,4 +1,4 @@
-"""What the parts of the catalogue share to describe their scenarios."""
+"""Helpers with which the parts of the catalogue describe their scenarios."""
 
 from __future__ import annotations
 

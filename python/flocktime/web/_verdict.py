@@ -1,4 +1,4 @@
-"""Which clock of a flock is wrong, how a member knows, and what to do: the first sentences of the live page."""
+"""Writes the first sentences of the live page: which clock of a flock is wrong, how a member knows, and what to do."""
 
 from __future__ import annotations
 

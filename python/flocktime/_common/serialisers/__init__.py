@@ -1,1 +1,1 @@
-"""How the serialisers of other libraries learn about ``Timestamp``."""
+"""Support for ``Timestamp`` in the serialisers of other libraries."""

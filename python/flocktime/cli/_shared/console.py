@@ -1,4 +1,4 @@
-"""What commands share: numbers as arguments, missing packages, and their output."""
+"""Console helpers for all commands: numeric arguments, errors about missing packages, and output."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What commands do differently on Windows, or where there are no host pages."""
+"""The platform-specific code of the commands, for Windows and for platforms without host pages."""
 
 from __future__ import annotations
 

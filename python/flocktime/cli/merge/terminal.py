@@ -1,4 +1,4 @@
-"""What ``flocktime merge`` adds on a terminal: a colour for each source."""
+"""The terminal output of ``flocktime merge``: a colour for each source."""
 
 from __future__ import annotations
 

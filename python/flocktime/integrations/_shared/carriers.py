@@ -1,4 +1,4 @@
-"""What integrations share beside ``inject`` and ``extract``: clocks as arguments, names of servers, headers of any type.
+"""Argument helpers for integrations: clocks as arguments, names of servers, and headers of any type.
 
 ``read_headers`` and ``remove_headers`` define the rules. The compiled backend has a shortcut for each of them, which handles
 ordinary headers and returns ``None`` for all others: ``read_ordinary(headers) or read_headers(headers)``.

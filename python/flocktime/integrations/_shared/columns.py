@@ -1,4 +1,4 @@
-"""What the timestamp columns of SQLAlchemy and Django share: ``Clock.now_after`` in SQL, and timestamps for old rows."""
+"""Helpers for the timestamp columns of SQLAlchemy and Django: ``Clock.now_after`` in SQL, and timestamps for old rows."""
 
 from __future__ import annotations
 

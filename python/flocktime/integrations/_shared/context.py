@@ -1,4 +1,4 @@
-"""What the layers that handle one message tell each other. A context is a thread, a greenlet or an asyncio task."""
+"""Context variables for the layers that handle one message. A context is a thread, a greenlet or an asyncio task."""
 
 from __future__ import annotations
 

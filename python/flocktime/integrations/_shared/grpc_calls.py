@@ -1,4 +1,4 @@
-"""What the gRPC interceptors share with ``instrument``."""
+"""Helpers for gRPC calls, which both the interceptors and ``instrument`` use."""
 
 from __future__ import annotations
 

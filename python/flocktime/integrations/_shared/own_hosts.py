@@ -1,4 +1,4 @@
-"""Which servers and callers are the user's own. Third parties may neither see our timestamps nor move our clock."""
+"""Recognises the user's own servers and callers. Third parties may neither see our timestamps nor move our clock."""
 
 from __future__ import annotations
 

@@ -1,4 +1,4 @@
-"""What a request from a public address may do to the clock of an explicit middleware or interceptor.
+"""Limits the effect of a request from a public address on the clock of an explicit middleware or interceptor.
 
 Without a signature, such a request brings no epoch, and gets four fifths of the drift limit. The last fifth is for the skew
 between the user's own services, which must accept this clock's next timestamps.

@@ -1,4 +1,4 @@
-"""How a ``CausalBuffer`` handles a message whose log has already passed the message's position.
+"""Handles a message for a ``CausalBuffer`` if its log has already passed the message's position.
 
 Usually the message is a duplicate. But a broker that redelivers unacknowledged messages sends them after newer ones, and until
 then their positions look like a gap in the log. The buffer remembers gaps instead of waiting for them, because the gaps of a

@@ -1,4 +1,4 @@
-"""Which checkpoint ``Table.follow`` resumes from: the checkpoint in its database, or the checkpoint in Redis.
+"""Chooses the checkpoint from which ``Table.follow`` resumes: the checkpoint in its database, or the checkpoint in Redis.
 
 ``follow`` stores each checkpoint in the database first, and then copies it to Redis with a *mark*: the field ``followed`` is
 set to the checkpoint's cursor. A marked checkpoint is therefore only a copy, and the database's checkpoint takes precedence. An

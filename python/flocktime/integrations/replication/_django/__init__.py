@@ -1,1 +1,1 @@
-"""What connects the rules of replicated rows to Django. Users import ``replication.django``."""
+"""Connects the rules of replicated rows to Django. Users import ``replication.django``."""

@@ -1,1 +1,1 @@
-"""What connects the rules of replicated rows to SQLAlchemy. Users import ``replication.sqlalchemy``."""
+"""Connects the rules of replicated rows to SQLAlchemy. Users import ``replication.sqlalchemy``."""

@@ -1,4 +1,4 @@
-"""Which offset ``Table.follow`` resumes a partition from: the offset in its database, or the offset of the consumer group.
+"""Chooses the offset at which ``Table.follow`` resumes a partition: the offset in its database, or the group's offset.
 
 ``follow`` stores each offset in the database first, and then commits it to the group with a *mark*: the flag ``followed`` in
 the offset's metadata. A marked offset is therefore only a copy, and the database's offset takes precedence. An unmarked offset

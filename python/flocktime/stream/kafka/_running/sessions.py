@@ -1,4 +1,4 @@
-"""How sessions differ from tumbling and sliding windows within one partition.
+"""Runs session windows on one partition. It contains only the differences from tumbling and sliding windows.
 
 A restart replays from a message that precedes all sessions which still accept records, so it rebuilds those sessions exactly.
 The replay can also contain the last few records of a session that has already expired. Those records form a partial session,
