@@ -225,39 +225,16 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
     a later epoch. No event is dropped: events that may be out of order are flagged. If several threads share the iterator, each
     event is returned to exactly one of them.
 
-    Each feed gets a share of ``max_items``, and is *paused* while its share is full. A feed is *catching up* if it advances at
-    more than 1.25 times real time. In both cases the feed is not idle, so events can wait for it longer than ``max_wait``.
-    However, once a paused event buffer is half full and could drop or reject events, the iterator stops waiting for feeds to
-    catch up.
+    A feed is not idle while its share of ``max_items`` is full, or while it replays a backlog. Events can then wait for that feed
+    longer than ``max_wait``.
 
     The iterator reads ahead: if you stop early, handle the result of ``close``. To aggregate the events, pass the iterator to
     ``Query.run``.
-
-    If you discard the iterator, the events that it has read ahead from event buffers are lost. A warning reports their number,
-    unless the process is exiting.
 
     Warning:
         If ``clock`` is more than ``max_lead`` behind the feeds, every event is marked ``ahead`` and is released unsorted.
         The first such event causes a warning. If ``clock`` is or was ahead, a feed that is also ahead can make the other feeds
         late. A flock prevents both problems, if ``instrument`` or this iterator has its clock.
-
-    ``max_wait`` must cover the time that a feed needs to connect, and any replay that is too slow to count as catching up.
-
-    If a feed fills its share at least once per ``max_wait``, the iterator assumes that the feed has a backlog, and keeps waiting
-    for it. This does not apply to an empty event buffer. A slow clock can be mistaken for a backlog. Suppose that one feed's
-    clock is 5 s slow, and your consumer falls more than 5 s behind. The output can then stay 5 s late even after the consumer has
-    recovered, although the events are still in order.
-
-    To avoid this delay, each feed's share must hold the feed's largest batch, and all events that arrive while your consumer
-    pauses. If ``in_order`` warns that a feed keeps filling its share, increase ``max_items``.
-
-    While one feed replays a backlog, the event buffers among the other feeds can fill up. A full buffer with ``overflow="block"``
-    blocks its producers, and the iterator keeps waiting for the replay. Other buffers can overflow, with a warning. That can
-    happen if one batch exceeds half of the buffer's capacity, or if the replaying feed keeps filling its own share.
-
-    With ``linger``, events stay in their event buffer during the wait, so small buffers overflow sooner. Choose a
-    capacity of at least twice the number of events that arrive during ``linger``, plus your largest burst. With ``linger=0.02``,
-    2,000 events per second and bursts of 500, that is 2 * 40 + 500 = 580.
 
     Args:
         feeds: Event buffers, or iterables of ``(Timestamp, event)`` pairs in ascending order. An iterable may also yield
@@ -269,7 +246,7 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
             you merge other hosts' timestamps into ``clock``, it can be ahead by its drift limit, so add that limit to
             ``max_wait``.
         max_wait: How long an event waits for idle feeds, in seconds or as a ``timedelta``. It must exceed the longest pause
-            in which this process cannot read its feeds.
+            in which this process cannot read its feeds, and the time that a feed needs to connect.
         max_lead: How far a timestamp may be ahead of ``clock``, in seconds or as a ``timedelta``. An event that is further
             ahead is released immediately, and does not delay other events. It can still advance its feed's watermark. If the
             feed then returns to smaller timestamps, those events can be late.
