@@ -145,9 +145,9 @@ def test_both_paths_agree(consume, has_query, rng, campaign, monkeypatch):
 
     def history(seed, *, listens):
         world = World(seed)
-        for name in "feeds", "in_order", "in_order_async", "_short_path":
+        for name in "_feeds", "_in_order", "_in_order_async", "_short_path":
             monkeypatch.setattr(sys.modules[f"flocktime.order.{name}"], "monotonic", world.monotonic)
-        monkeypatch.setattr(sys.modules["flocktime.order.in_order"], "take", world.take)
+        monkeypatch.setattr("flocktime.order._in_order.take", world.take)
         monkeypatch.setattr(feeds, "can_listen_to", lambda _: listens)
         consume(world, QUERY.start(stamped=True) if has_query else None)
         return world.found
