@@ -55,7 +55,7 @@ def status_with(member: Flock, condition: Callable[[FlockStatus], object]) -> Fl
 
 def let_close_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make ``close`` wait for the threads of a flock for longer than half a second, which a busy machine may exceed."""
-    for module in ("threads", "problems"):
+    for module in ("_threads", "_problems"):
         monkeypatch.setattr(f"flocktime.flock.{module}._CLOSE_TIMEOUT_S", TIMEOUT_S)
 
 

@@ -85,7 +85,7 @@ def slept(monkeypatch):
     """Simulate the time of the wait, and return the list of its pauses."""
     pauses = []
     monkeypatch.setattr(_first_use, "time", SimpleNamespace(sleep=pauses.append))
-    for module in ("_first_use", "flock"):
+    for module in ("_first_use", "_flock"):
         monkeypatch.setattr(f"flocktime.flock.{module}.monotonic", lambda: sum(pauses))
     return pauses
 
