@@ -268,7 +268,7 @@ def find_correction(
     ...     correction.write("trace.json", file.write)
     >>> find_correction(["missing.json"])
     Traceback (most recent call last):
-    flocktime.replay._recording.LogError: missing.json: No such file or directory
+    flocktime.replay.LogError: missing.json: No such file or directory
     """
 
     def fast_path() -> Correction:
