@@ -1,1 +1,1 @@
-"""Input helpers for the readers of logs and traces: opening files, parsing written times, and quoting input in messages."""
+"""Input helpers for several features: the opener of files, and the parsers of written times and network addresses."""
