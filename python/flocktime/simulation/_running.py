@@ -46,7 +46,7 @@ def simulate(scenario: Mapping[str, Any], seed: int = 1, progress: Progress | No
     OS clocks are set back before the members have synchronised.
 
     Args:
-        scenario: The fields described in ``docs/reference/scenario-format.md``. Only ``nodes`` and ``seconds`` are
+        scenario: The fields described in ``docs/reference/simulation.md``. Only ``nodes`` and ``seconds`` are
             required.
         seed: The random seed, from 0 to ``2**64 - 1``.
         progress: A callback that receives the completed fraction, from 0 to 1. If it raises an exception, the run stops.

@@ -1,4 +1,4 @@
-//! A scenario: everything about a run except for its seed, as plain data. `docs/reference/scenario-format.md` describes
+//! A scenario: everything about a run except for its seed, as plain data. `docs/reference/simulation.md` describes
 //! the JSON.
 
 mod limits;
