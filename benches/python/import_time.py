@@ -1,4 +1,4 @@
-"""The duration of ``import flocktime``, and of ``flocktime --help``.
+"""The CPU time of ``import flocktime``, and of ``flocktime --help``.
 
 Starts interpreters with and without the import in turns. The bar applies to the median of the differences within pairs. The
 exit code is 1 if it is missed. The file also runs as a script, without the other benchmarks.
@@ -10,25 +10,32 @@ from __future__ import annotations
 
 import argparse
 import os
+import resource
 import statistics
 import subprocess
 import sys
-import time
 from collections.abc import Sequence
 
-BAR_MS = 30.0
+BAR_MS = 20.0
 BARE, IMPORTING = "pass", "import flocktime"
 
 
+def children_ms() -> float:
+    """Return the CPU time of all child processes that have ended."""
+    usage = resource.getrusage(resource.RUSAGE_CHILDREN)
+    return (usage.ru_utime + usage.ru_stime) * 1e3
+
+
 def once_ms(*arguments: str) -> float:
-    """Return the time from start to end of a new interpreter."""
-    start = time.perf_counter_ns()
-    subprocess.run([sys.executable, *arguments], check=True, stdout=subprocess.DEVNULL)
-    return (time.perf_counter_ns() - start) / 1e6
+    """Return the CPU time of a new interpreter. It caches bytecode, as in an installed package."""
+    environment = os.environ | {"PYTHONDONTWRITEBYTECODE": ""}
+    before_ms = children_ms()
+    subprocess.run([sys.executable, *arguments], check=True, stdout=subprocess.DEVNULL, env=environment)
+    return children_ms() - before_ms
 
 
 def measure(runs: int) -> list[tuple[float, float]]:
-    """Return pairs of times without and with the import, in milliseconds, without the first pair, which reads the disk."""
+    """Return pairs of times without and with the import, in milliseconds, without the first pair, which fills caches."""
     return [(once_ms("-c", BARE), once_ms("-c", IMPORTING)) for _ in range(runs + 1)][1:]
 
 
