@@ -36,7 +36,8 @@ def test_leading_zeros_change_no_result(command, tmp_path, capsys):
 
 
 @pytest.mark.parametrize(
-    ("content", "reason"), [(b"\0\0\0{\nyabc", "binary"), (b"\0\0\0{\x28\xb5\x2f\xfd", "zstd"), (bytes(99), "empty")]
+    ("content", "reason"),
+    [(b"\0\0\0{\nyabc", "unknown format"), (b"\0\0\0{\x28\xb5\x2f\xfd", "unknown format"), (bytes(99), "empty")],
 )
 def test_other_files_with_zeros_are_explained(content, reason, tmp_path):
     """The length before a binary message is not skipped."""

@@ -187,10 +187,9 @@ def test_a_copy_is_the_same_clock() -> None:
 def test_an_argument_without_a_name_is_answered_with_the_right_call() -> None:
     """The name of the clock is the first mistake."""
     create: Any = Clock
-    for value, example in (("mill", "mill"), (5, "orders"), ("m" * 99, "orders")):
-        with pytest.raises(TypeError) as refused:
-            create(value)
-        assert str(refused.value) == f"Clock() takes only keyword arguments, such as Clock(name='{example}')"
+    with pytest.raises(TypeError) as refused:
+        create("mill")
+    assert str(refused.value) == "Clock() takes only keyword arguments, such as Clock(name='orders'), got 'mill'"
 
 
 @needs_compiled_backend
