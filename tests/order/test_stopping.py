@@ -61,7 +61,7 @@ def test_a_signal_handler_may_close_at_any_moment() -> None:
 @pytest.mark.parametrize("yields_again", [True, False])
 def test_aclose_returns_after_a_swallowed_cancellation(yields_again, monkeypatch) -> None:
     """The feed ends whether it then yields an event or waits again, and that event is returned."""
-    monkeypatch.setattr(sys.modules[in_order_async.__module__], "_CLEANUP_S", 3600 if yields_again else 0.01)
+    monkeypatch.setattr("flocktime.order._in_order_async._CLEANUP_S", 3600 if yields_again else 0.01)
 
     async def feed():
         with suppress(asyncio.CancelledError):
