@@ -22,6 +22,9 @@ NOTHING: Final = VersionVector()
 MAX_GAPS: Final = 5_000
 #: A log remembers the lanes of its first ``MAX_OWNERS`` messages, and of about as many messages that are replayed after a
 #: restart. The first messages matter most: if lanes are numbered per key, each new key repeats the lowest positions.
+#: ``applied`` has no lanes below a log's low-water mark. After a restart with ``applied={"orders": 3}``, the first lane that
+#: brings position 1 therefore counts as a redelivery, and only the second lane raises ``ValueError``. Up to the last position of
+#: a forgotten lane, or of a skip with ``advance``, only the first ``MAX_OWNERS`` messages are checked reliably.
 MAX_OWNERS: Final = 100
 
 
