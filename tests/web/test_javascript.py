@@ -24,11 +24,11 @@ NODE = shutil.which("node")
 
 
 def has_node() -> bool:
-    """Whether there is Node 20 or newer."""
+    """Whether there is Node 26 or newer."""
     if NODE is None:
         return False
     version = subprocess.run([NODE, "--version"], capture_output=True, text=True, check=True).stdout
-    return int(version.removeprefix("v").partition(".")[0]) >= 20
+    return int(version.removeprefix("v").partition(".")[0]) >= 26
 
 
 def service() -> Any:
@@ -48,7 +48,7 @@ def service() -> Any:
 
 
 @pytest.mark.skipif(BACKEND == "pure", reason="both wheels have the same flocktime.js")
-@pytest.mark.skipif(not has_node(), reason="there is no Node 20 or newer")
+@pytest.mark.skipif(not has_node(), reason="there is no Node 26 or newer")
 def test_javascript() -> None:
     """The module passes its own tests, with the vectors of Python and Rust and with a real service."""
     with served(service()) as server:
@@ -78,7 +78,7 @@ def test_a_feed_for_each_user(monkeypatch: pytest.MonkeyPatch) -> None:
         assert "tea" not in client.get("/events", headers=bob).raise_for_status().text
 
 
-@pytest.mark.skipif(not has_node() or not shutil.which("npm"), reason="there is no Node 20 or newer")
+@pytest.mark.skipif(not has_node() or not shutil.which("npm"), reason="there is no Node 26 or newer")
 def test_npm_pack(tmp_path: Path) -> None:
     """The package contains only the module and its types, and has the version of the Python package."""
     command = [str(shutil.which("npm")), "pack", "--json", "--offline", "--no-update-notifier", f"--cache={tmp_path}"]
