@@ -16,15 +16,15 @@ aarch64() {
 
 install_aarch64_python() {
   [ ! -x "$aarch64_python" ] || return 0
-  private_apt arm64 bookworm apt-get install --yes --download-only --no-install-recommends \
-    busybox-static coreutils libgcc-s1 libstdc++6 python3.11
+  private_apt arm64 trixie apt-get install --yes --download-only --no-install-recommends \
+    base-files busybox-static coreutils libgcc-s1 libstdc++6 "python$python_version"
   local package
-  for package in "$work"/apt/arm64-bookworm/archives/*.deb; do dpkg-deb --extract "$package" "$aarch64_root"; done
-  python -m compileall -q "$aarch64_root/usr/lib/python3.11"
+  for package in "$work"/apt/arm64-trixie/archives/*.deb; do dpkg-deb --extract "$package" "$aarch64_root"; done
+  python -m compileall -q "$aarch64_root/usr/lib/python$python_version"
   # -0 makes this script sys.executable, so that child processes need no binfmt handler. The Cortex-A53 has no newer instructions.
   cat > "$aarch64_python" << SCRIPT
 #!/bin/sh
-exec qemu-aarch64 -cpu cortex-a53 -L '$aarch64_root' -0 '$aarch64_python' '${aarch64_python}3.11' "\$@"
+exec qemu-aarch64 -cpu cortex-a53 -L '$aarch64_root' -0 '$aarch64_python' '$aarch64_python$python_version' "\$@"
 SCRIPT
   chmod +x "$aarch64_python"
 }
@@ -42,7 +42,7 @@ aarch64_kernel() {
   rm -rf "$root"
   cp --archive --link "$aarch64_root" "$root"
   rm -r "$root/usr/share"
-  ln --symbolic --force python3.11 "$root/usr/bin/python"
+  ln --symbolic --force "python$python_version" "$root/usr/bin/python"
   mkdir -p "$root"/{dev,proc,sys,tmp,flocktime}
   cp -r docs tests tools README.md pyproject.toml "$root/flocktime"
   echo '127.0.0.1 localhost' > "$root/etc/hosts"

@@ -13,7 +13,7 @@ macos() {
 # Linking would need the libraries of Microsoft.
 msvc() {
   say 'x86_64-pc-windows-msvc: clippy'
-  PYO3_CROSS=1 PYO3_CROSS_PYTHON_VERSION=3.11 CARGO_TARGET_DIR=$work/target/msvc \
+  PYO3_CROSS=1 PYO3_CROSS_PYTHON_VERSION=$python_version CARGO_TARGET_DIR=$work/target/msvc \
     cargo clippy --quiet --locked --package flocktime-binding --target x86_64-pc-windows-msvc -- -D warnings
   report x86_64-pc-windows-msvc 'compiles without warnings'
 }
@@ -29,13 +29,4 @@ windows_links() {
       cargo build --quiet --locked --package flocktime-binding --target "$target"
     report "Windows, Python $version" 'links'
   done
-}
-
-oldest_rust() {
-  local version
-  version=$(sed -n 's/^rust-version = "\([0-9.]*\)".*/\1/p' Cargo.toml)
-  say "Rust $version: check"
-  from_conda "rust-$version" --no-deps "rust=$version" "rust-std-x86_64-unknown-linux-gnu=$version"
-  PATH=$work/rust-$version/bin:$PATH CARGO_TARGET_DIR=$work/target/oldest cargo check --quiet --locked
-  report "Rust $version" 'compiles'
 }

@@ -1,7 +1,8 @@
 # The compilers and emulators, and what all platforms do with them. Sourced by run.sh.
 
-# The latest version for which conda-forge has the standard libraries of all targets.
-rust_version=1.94.0
+# The oldest versions that flocktime supports. Debian 13 provides this Python for ARM, and its source for musl.
+rust_version=$(sed -n 's/^rust-version = "\([0-9.]*\)".*/\1/p' Cargo.toml)
+python_version=3.13
 test_packages=(freezegun hypothesis pytest pytest-xdist rich time-machine)
 
 install_tools() {
@@ -14,7 +15,8 @@ install_tools() {
   local targets=({x86_64,aarch64}-{unknown-linux-gnu,apple-darwin} x86_64-pc-windows-msvc)
   local libraries=("${targets[@]/#/rust-std-}")
   from_conda rust --no-deps "rust=$rust_version" "rust-src=$rust_version" "${libraries[@]/%/=$rust_version}"
-  uv venv --allow-existing --python python3.11 "$work/tools"
+  from_conda python "python=$python_version" python-gil
+  uv venv --allow-existing --python "$work/python/bin/python" "$work/tools"
   uv pip install --python "$work/tools" 'maturin>=1.10,<2' ziglang
 }
 
@@ -53,7 +55,7 @@ build_standard_library() {
   (cd "$work/std" && RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Cembed-bitcode=yes CARGO_TARGET_DIR=target \
     cargo build --quiet --release -Zbuild-std=std,panic_unwind --target "$target")
   mkdir -p "$library"
-  cp "$work/std/target/$target"/release/deps/*.{rlib,rmeta} "$library"
+  find "$work/std/target/$target/release/build" \( -name '*.rlib' -o -name '*.rmeta' \) -exec cp --target-directory "$library" {} +
   rm "$library"/libempty-*
 }
 
@@ -61,13 +63,13 @@ build_standard_library() {
 build_wheel() {
   local wheels=$work/wheels/$1
   rm -rf "$wheels"
-  CARGO_TARGET_DIR=$work/target/$1 maturin build --quiet --locked --target "$1" --interpreter python3.11 --out "$wheels" "${@:2}" \
-    --config "target.'cfg(all())'.rustflags=['-Dwarnings']"
+  CARGO_TARGET_DIR=$work/target/$1 maturin build --quiet --locked --target "$1" --interpreter "python$python_version" \
+    --out "$wheels" "${@:2}" --config "target.'cfg(all())'.rustflags=['-Dwarnings']"
 }
 
 # Installs the wheel of a target and the packages of the tests. install_wheel TARGET PLATFORM_OF_UV FOLDER PACKAGE...
 install_wheel() {
-  uv pip install --python "$work/tools" --python-platform "$2" --python-version 3.11 --only-binary :all: --target "$3" \
+  uv pip install --python "$work/tools" --python-platform "$2" --python-version "$python_version" --only-binary :all: --target "$3" \
     --reinstall-package flocktime "$work/wheels/$1"/*.whl "${test_packages[@]}" "${@:4}"
   python -m compileall -q "$3" # an emulator would be slow at it
 }

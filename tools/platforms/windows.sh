@@ -14,7 +14,7 @@ windows() {
 
 install_windows_python() {
   [ ! -x "$windows_python" ] || return 0
-  from_conda windows --platform win-64 python=3.11
+  from_conda windows --platform win-64 "python=$python_version" python-gil
   local variables=("WINEPREFIX=$work/wine" WINEDEBUG=-all 'WINEDLLOVERRIDES=mscoree,mshtml=;winemenubuilder.exe=d')
   env "${variables[@]}" wineboot --init
   x86_64-w64-mingw32-gcc -shared tools/platforms/bcryptprimitives.c -ladvapi32 \
