@@ -21,6 +21,8 @@ build_musl_python() {
   # musl-gcc names the platform of glibc, and configure would stop at that contradiction.
   printf '#!/bin/sh\n[ "$1" = --print-multiarch ] || exec musl-gcc "$@"\n' > cc
   chmod +x cc
+  # Debian's gzread links only with glibc, but the module zlib does not use that function.
+  export ac_cv_lib_z_gzread=yes
   ./configure --build=x86_64-linux-musl --prefix="$work/musl" CC="$PWD/cc" OPT='-O1 -DNDEBUG' MODULE_BUILDTYPE=static \
     CPPFLAGS="-I$PWD/headers" LDFLAGS="-L$PWD/libraries" --without-ensurepip --disable-test-modules --with-pkg-config=no
   make --jobs 2 python pybuilddir.txt
