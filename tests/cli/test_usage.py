@@ -29,8 +29,8 @@ COMMANDS = (
         ("staus", "invalid choice: 'staus'"),
         ("key nwe", "invalid choice: 'nwe'"),
         ("key", "{new}"),
-        ("key new --idd 5", "unrecognized arguments: --idd 5"),
-        ("tail one.json --max-event 5", "unrecognized arguments: --max-event 5"),
+        ("key new --idd 5", "unrecognized arguments: --idd"),
+        ("tail one.json --max-event 5", "unrecognized arguments: --max-event"),
     ],
 )
 def test_misspelt_names(line: str, message: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -41,6 +41,23 @@ def test_misspelt_names(line: str, message: str, capsys: pytest.CaptureFixture[s
     out, err = capsys.readouterr()
     assert out == ""
     assert message in err
+
+
+@pytest.mark.parametrize(
+    "line",
+    [
+        "compare results.db calls_1 calls_2 --password hunter2",
+        "compare results.db calls_1 calls_2 --url=redis://:hunter2@cache/0",
+        "node --listen 127.0.0.1:0 --key hunter2",
+    ],
+)
+def test_the_value_of_an_unknown_option_is_not_shown(line: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """The value can be a secret of any form, and standard error often ends up in a log."""
+    with pytest.raises(SystemExit):
+        main(line.split())
+    err = capsys.readouterr().err
+    assert "unrecognized arguments: --" in err
+    assert "hunter2" not in err
 
 
 def test_status_has_its_own_exit_code(capsys: pytest.CaptureFixture[str]) -> None:
