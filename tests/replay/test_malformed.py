@@ -35,7 +35,8 @@ CASES: dict[str, tuple[str, int | None, str]] = {
     "empty": ("", None, "the log is empty"),
     "blank": (" \n\n", None, "the log is empty"),
     "prose": ("Dear reader,\nthere is no clock here.\n", 1, "unknown format: only traces as JSON (OTLP, Jaeger, Zipkin"),
-    "JSON log": ('{"time": "12:00", "text": "paid"}', 1, "an ordinary log, not a trace: only traces as JSON"),
+    "JSON log": ('{"time": "12:00", "text": "paid"}', 1, "unknown format: only traces as JSON"),
+    "JSON log with a level": ('{"level": "info", "text": "paid"}', 1, "an ordinary log, not a trace: only traces as JSON"),
     "JSON log with trace ids": ('{"msg": "paid", "trace_id": "1", "span_id": "2"}', 1, "an ordinary log, not a trace"),
     "open brackets": ("[" * 50, 1, "invalid JSON: the file ends in the middle of a document"),
     # The lines of a log.

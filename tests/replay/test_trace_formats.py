@@ -207,7 +207,8 @@ def test_an_error_without_a_status_is_no_answer() -> None:
     ("begins", "reason"),
     [
         (b"\n\xc2\x01\n\x16\n\x14\n\x0cservice.name\x12\x06\n\x04shop", "only traces as JSON"),
-        (b'{"traceEvents": [{"ph": "X", "ts": 1}]}', "only traces as JSON"),
+        (b'{"traceEvents": [{"ph": "X", "ts": 1}]}', "unknown format: only traces as JSON"),
+        (b'[{"name": "x", "ph": "B", "ts": 1}]', "unknown format: only traces as JSON"),
         (b'{"resourceMetrics": []}', "the log has no spans"),
         (
             b'{"span": {"id": "1", "trace_id": "2", "transaction_id": "3", "timestamp": 5, "duration": 3.7}}',

@@ -14,7 +14,7 @@ from typing import Any, Final, NamedTuple
 from flocktime.replay._formats.json_documents import LINE, InvalidJson, described, documents
 from flocktime.replay._formats.span_fields import Fields, SpanReader, has_start, restore_ends, without_unused_tags
 from flocktime.replay._formats.text import Text
-from flocktime.replay._formats.unsupported import LOG_LINE, OTHER_SPANS, SPAN_ID, is_log_line
+from flocktime.replay._formats.unsupported import OTHER_SPANS, SPAN_ID, why_no_span
 from flocktime.replay._recording import Contents, Ignored, Limits, LogError
 from flocktime.replay._spans import Span
 
@@ -177,9 +177,8 @@ def _span(place: Place, convert: Convert) -> Span:
         raise place.value
     if not isinstance(place.value, dict):
         raise LogError(f"a span must be a JSON object, not {described(place.value)}", place.line)
-    if is_log_line(place.value):
-        has_traces = not place.value.keys() & {"level", "message", "msg"} and SPAN_ID.search(" ".join(place.value))
-        raise LogError(OTHER_SPANS if has_traces else LOG_LINE, place.line)
+    if reason := why_no_span(place.value):
+        raise LogError(reason, place.line)
     try:
         return convert(place.value, place.line, place.process)
     except RecursionError:  # The decoder has accepted the value, but ``str`` needs a little more of the stack.

@@ -1,4 +1,4 @@
-"""The error messages for input that is not a supported trace, and the test for an ordinary log record."""
+"""The error messages for input that is not a supported trace, and the test for JSON that is not a span."""
 
 from __future__ import annotations
 
@@ -14,7 +14,8 @@ UNKNOWN: Final = (
     f"unknown format: {_READABLE}. For a vector-clock log with another layout, pass a pattern (replay --pattern). "
     f"{_MERGE}"
 )
-LOG_LINE: Final = f"an ordinary log, not a trace: {_READABLE}. {_MERGE}"
+_OTHER_JSON: Final = f"unknown format: {_READABLE}. {_MERGE}"
+_LOG_LINE: Final = f"an ordinary log, not a trace: {_READABLE}. {_MERGE}"
 _COLLECTOR: Final = "let the OpenTelemetry collector write it with its file exporter, as JSON and without compression"
 OTHER_SPANS: Final = f"traces of another format than OTLP, Jaeger and Zipkin v2: {_COLLECTOR}"
 
@@ -26,11 +27,14 @@ _OF_SPANS: Final = frozenset(("traceId", "trace_id", "id", "spanId", "span_id", 
 SPAN_ID: Final = re.compile(r"(?:span|parent|operation)[._]?id\b", re.IGNORECASE)
 
 
-def is_log_line(value: dict[str, Any]) -> bool:
-    """Return whether a JSON object is treated as an ordinary log record instead of a span.
+def why_no_span(value: dict[str, Any]) -> str | None:
+    """Return the reason why a JSON object is not a span of a supported format, or ``None`` if it may be such a span.
 
     An object with a ``message``, a ``msg`` or a string ``level`` is a log record, even if it has a trace id.
-    An object with none of the keys in ``_OF_SPANS`` is also a log record.
     """
     has_level = isinstance(value.get("level"), str)  # SigNoz uses a numeric "level" for the depth of a span.
-    return has_level or bool(value.keys() & _OF_LOGS) or not value.keys() & _OF_SPANS
+    if has_level or value.keys() & _OF_LOGS:
+        return _LOG_LINE
+    if value.keys() & _OF_SPANS:
+        return None
+    return OTHER_SPANS if SPAN_ID.search(" ".join(value)) else _OTHER_JSON
