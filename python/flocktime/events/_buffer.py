@@ -7,7 +7,7 @@ from datetime import timedelta
 from functools import partial
 from typing import TYPE_CHECKING, Any, Final, NoReturn, Self
 
-from flocktime._backend import Timestamp
+from flocktime._backend import Clock, Timestamp
 from flocktime._common import Single
 from flocktime._common.arguments import integer, seconds_us
 from flocktime._common.buffer_errors import (
@@ -25,7 +25,6 @@ from flocktime.events._typed import Event, TypedBuffer
 from flocktime.events._waiting import wait, wait_async
 
 if TYPE_CHECKING:
-    from flocktime._backend import Clock
     from flocktime._pure.event_buffer import Overflow
 
 
