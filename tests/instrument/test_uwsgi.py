@@ -1,4 +1,4 @@
-"""The embedded member under uWSGI, before and after version 2.0.27 enabled threads. The peers are five minutes behind."""
+"""The embedded member under uWSGI. The peers are five minutes behind."""
 
 from __future__ import annotations
 
@@ -22,32 +22,30 @@ pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform != "linux",
 
 KEY = new_key()
 SKEW_S = 300
-OLD, NEW = "OLDEST_UWSGI", "LATEST_UWSGI"
-WARNING = "Set enable-threads = true"
 
 
 @pytest.fixture
 def on_servers(tmp_path):
     """A function that runs a check on several servers at once, because each server spends most of its time waiting."""
-    if OLD not in os.environ or NEW not in os.environ:
+    if "LATEST_UWSGI" not in os.environ:
         pytest.skip("uWSGI is installed by ./check instrument")
 
-    def run_one(check, folder, version, options, *, has_peers=True, sitecustomize=""):
+    def run_one(check, folder, options, *, has_peers=True, sitecustomize=""):
         folder.mkdir()
         (folder / "sitecustomize.py").write_text(sitecustomize)
         with ExitStack() as stack:
             variables = start_peers(stack) if has_peers else {}
-            server = stack.enter_context(closing(Uwsgi(os.environ[version], folder, options, **variables)))
+            server = stack.enter_context(closing(Uwsgi(os.environ["LATEST_UWSGI"], folder, options, **variables)))
             try:
                 check(server)
                 assert "Traceback" not in server.log.read_text()
             except Exception as error:
-                error.add_note(f"{version} {options}\n{server.log.read_text()}")
+                error.add_note(f"{options}\n{server.log.read_text()}")
                 raise
 
     def run(check, *servers, **settings):
         with ThreadPoolExecutor(len(servers)) as pool:
-            runs = [pool.submit(run_one, check, tmp_path / str(n), *each, **settings) for n, each in enumerate(servers)]
+            runs = [pool.submit(run_one, check, tmp_path / str(n), each, **settings) for n, each in enumerate(servers)]
         for finished in runs:
             finished.result()
 
@@ -74,29 +72,21 @@ def wait_for_status(server):
 
 
 def test_settings(on_servers):
-    """Workers and their replacements have the flock's time. The member keeps reporting, or one warning names the setting."""
+    """Workers and their replacements have the flock's time. The member keeps reporting."""
 
     def check(server):
         assert server.ask()["behind_s"] > SKEW_S / 2
         if "--master" in server.process.args:
             assert server.ask()["behind_s"] > SKEW_S / 2
             until(lambda: "Respawned uWSGI worker" in server.log.read_text())
-        if "threads support is disabled" in server.log.read_text():
-            assert server.log.read_text().count(WARNING) == 1
-        else:
-            wait_for_status(server)
-            assert WARNING not in server.log.read_text()
+        wait_for_status(server)
 
     on_servers(
         check,
-        (OLD, ""),
-        (OLD, "--master --max-requests=1"),
-        (OLD, "--master --max-requests=1 --lazy-apps"),
-        (OLD, "--master --max-requests=1 --enable-threads"),
-        (NEW, "--master --max-requests=1"),
-        (NEW, "--master --max-requests=1 --lazy-apps"),
-        (NEW, "--master --max-requests=1 --py-call-osafterfork"),
-        (NEW, "--master --max-requests=1 --py-call-uwsgi-fork-hooks"),
+        "",
+        "--master --max-requests=1",
+        "--master --max-requests=1 --lazy-apps",
+        "--master --max-requests=1 --py-call-uwsgi-fork-hooks",
     )
 
 
@@ -109,7 +99,7 @@ def test_a_worker_becomes_the_member(on_servers):
         until(lambda: member(server) == answer["pid"])
         wait_for_status(server)
 
-    servers = (OLD, "--master --threads=2"), (NEW, "--master"), (NEW, "")
+    servers = "--master --threads=2", "--master", ""
     on_servers(check, *servers, sitecustomize="import flocktime; flocktime.instrument()")
 
 
@@ -129,7 +119,7 @@ def test_a_reload(on_servers):
 
     # A debug build of the core aborts if uWSGI closes the member's socket. With safe-fd, exec closes it instead.
     options = "--master --max-requests=1 " + " ".join(f"--safe-fd={number}" for number in range(3, 32))
-    on_servers(check, (OLD, options), (NEW, options))
+    on_servers(check, options)
 
 
 def test_workers_that_leave_the_host_without_a_member(on_servers):
@@ -146,14 +136,13 @@ def test_workers_that_leave_the_host_without_a_member(on_servers):
         assert server.log.read_text().count("Set py-call-uwsgi-fork-hooks = true") == 1
 
     impatient = "from flocktime.integrations._instrument import uwsgi; uwsgi._VACANT_S = 0"
-    on_servers(check, (NEW, "--master"), sitecustomize=impatient)
+    on_servers(check, "--master", sitecustomize=impatient)
 
 
 def test_a_host_page_alone(on_servers):
-    """Without peers, replaced workers issue timestamps and need no threads."""
+    """Without peers, replaced workers issue timestamps."""
 
     def check(server):
         assert server.ask()["pid"] != server.ask()["pid"]
-        assert WARNING not in server.log.read_text()
 
-    on_servers(check, (OLD, "--master --max-requests=1"), (NEW, "--master --max-requests=1"), has_peers=False)
+    on_servers(check, "--master --max-requests=1", has_peers=False)

@@ -14,7 +14,7 @@ macos() {
 msvc() {
   say 'x86_64-pc-windows-msvc: clippy'
   PYO3_CROSS=1 PYO3_CROSS_PYTHON_VERSION=$python_version CARGO_TARGET_DIR=$work/target/msvc \
-    cargo clippy --quiet --locked --package flocktime-binding --target x86_64-pc-windows-msvc -- -D warnings
+    cargo clippy --quiet --locked --ignore-rust-version --package flocktime-binding --target x86_64-pc-windows-msvc -- -D warnings
   report x86_64-pc-windows-msvc 'compiles without warnings'
 }
 
@@ -26,7 +26,7 @@ windows_links() {
   for version in $versions; do
     say "Windows, Python $version: link"
     PYO3_CROSS=1 PYO3_CROSS_PYTHON_VERSION=$version CARGO_TARGET_DIR=$work/target/windows-links \
-      cargo build --quiet --locked --package flocktime-binding --target "$target"
+      cargo build --quiet --locked --ignore-rust-version --package flocktime-binding --target "$target"
     report "Windows, Python $version" 'links'
   done
 }

@@ -1,7 +1,9 @@
 # The compilers and emulators, and what all platforms do with them. Sourced by run.sh.
 
-# The oldest versions that flocktime supports. Debian 13 provides this Python for ARM, and its source for musl.
-rust_version=$(sed -n 's/^rust-version = "\([0-9.]*\)".*/\1/p' Cargo.toml)
+# The latest Rust for which conda-forge has the standard libraries of all targets. It is older than the Rust that Cargo.toml
+# requires, so the builds pass --ignore-rust-version.
+rust_version=1.94.0
+# The oldest Python that flocktime supports. Debian 13 provides it for ARM, and its source for musl.
 python_version=3.13
 test_packages=(freezegun hypothesis pytest pytest-xdist rich time-machine)
 
@@ -55,7 +57,7 @@ build_standard_library() {
   (cd "$work/std" && RUSTC_BOOTSTRAP=1 RUSTFLAGS=-Cembed-bitcode=yes CARGO_TARGET_DIR=target \
     cargo build --quiet --release -Zbuild-std=std,panic_unwind --target "$target")
   mkdir -p "$library"
-  find "$work/std/target/$target/release/build" \( -name '*.rlib' -o -name '*.rmeta' \) -exec cp --target-directory "$library" {} +
+  cp "$work/std/target/$target"/release/deps/*.{rlib,rmeta} "$library"
   rm "$library"/libempty-*
 }
 
@@ -64,7 +66,7 @@ build_wheel() {
   local wheels=$work/wheels/$1
   rm -rf "$wheels"
   CARGO_TARGET_DIR=$work/target/$1 maturin build --quiet --locked --target "$1" --interpreter "python$python_version" \
-    --out "$wheels" "${@:2}" --config "target.'cfg(all())'.rustflags=['-Dwarnings']"
+    --ignore-rust-version --out "$wheels" "${@:2}" --config "target.'cfg(all())'.rustflags=['-Dwarnings']"
 }
 
 # Installs the wheel of a target and the packages of the tests. install_wheel TARGET PLATFORM_OF_UV FOLDER PACKAGE...

@@ -40,7 +40,6 @@ def uwsgi_candidate(clock: Clock, page: Path, membership: Membership) -> Candida
         return None
     if hasattr(uwsgi, "has_threads"):  # the module is still empty while sitecustomize.py runs
         if uwsgi.worker_id() > 0 or uwsgi.masterpid() not in (0, os.getpid()):
-            _check_threads(uwsgi)
             return None
         if _forks_safely(uwsgi):
             return None
@@ -100,12 +99,11 @@ class _PreforkCandidate(Candidate):
     def _enter_worker(self) -> None:
         if self._is_stopped or self._uwsgi.worker_id() == 0:  # mules and spoolers run the hook too
             return
-        _check_threads(self._uwsgi)
         # Without a master, the first process forks the others and then becomes a worker.
         is_first_process = os.getpid() == self._first_pid
         if is_first_process or _forks_safely(self._uwsgi):
             self._wake_first_process()
-        if not is_first_process and self._uwsgi.has_threads:
+        if not is_first_process:
             self._reset()
             self._check_vacancy()
             self._start_thread(self._run_in_worker)
@@ -166,7 +164,7 @@ def _find_uwsgi() -> Any:
 
 def _forks_safely(uwsgi: Any) -> bool:
     """Whether the master may run Python threads, because it takes the GIL for each fork."""
-    return bool(uwsgi.has_threads) and uwsgi.opt.get("py-call-uwsgi-fork-hooks") in (True, b"true", b"1", b"yes", b"on")
+    return uwsgi.opt.get("py-call-uwsgi-fork-hooks") in (True, b"true", b"1", b"yes", b"on")
 
 
 def _is_first_worker(uwsgi: Any) -> bool:
@@ -189,11 +187,3 @@ def _add_post_fork_hook(uwsgi: Any, callback: Callable[[], None]) -> None:
     uwsgi.post_fork_hook = hook
     # uWSGI has only one hook, and importing uwsgidecorators overwrites it. That frees this function, and we wrap the new hook.
     weakref.finalize(hook, _add_post_fork_hook, uwsgi, callback).atexit = False
-
-
-def _check_threads(uwsgi: Any) -> None:
-    if not uwsgi.has_threads and _is_first_worker(uwsgi):
-        logger().warning(
-            "uWSGI runs without Python threads, so the flock member cannot report its status or its problems, and may not be "
-            "replaced when it ends. Set enable-threads = true in uWSGI's configuration"
-        )
