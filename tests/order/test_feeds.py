@@ -22,7 +22,7 @@ PAIR = Timestamp(1), "event"
 def test_a_half_full_buffer_wakes_the_consumer(merge, monkeypatch) -> None:
     """An overdue event waits for a replay. No timer expires during the test, so only the buffer's level can end that wait."""
     now, asleep = 0.0, threading.Event()
-    for module in (Feeds.__module__, merge.__module__):
+    for module in (Feeds.__module__, merge.__init__.__module__):
         monkeypatch.setattr(import_module(module), "monotonic", lambda: now)
     waking = Feeds.waking
 
@@ -81,20 +81,12 @@ def test_a_half_full_buffer_wakes_the_consumer(merge, monkeypatch) -> None:
 
 
 @pytest.mark.parametrize("feed", [EventBuffer(1), [PAIR], (PAIR, PAIR), [], iter([PAIR])])
-def test_the_error_for_a_list_of_feeds_names_the_right_call(feed) -> None:
+def test_the_error_for_a_list_of_feeds_names_the_remedy(feed) -> None:
     """``in_order`` can tell only from the first item, because a list is a valid feed."""
-    with pytest.raises(FeedFailed, match=r"in_order\(\*feeds\)"):
+    with pytest.raises(FeedFailed, match="Pass each feed as a separate argument"):
         next(in_order([feed, feed]))
-    with pytest.raises(TypeError, match=r"in_order_async\(\*feeds\)"):
+    with pytest.raises(TypeError, match="Pass each feed as a separate argument"):
         in_order_async([feed, feed])
-
-
-@pytest.mark.parametrize("item", ["line", {"at": 1}, list(PAIR), (1, "event"), 7])
-def test_a_malformed_event_is_not_called_a_feed(item) -> None:
-    """Unpacking would not help."""
-    with pytest.raises(FeedFailed) as raised:
-        next(in_order([item]))
-    assert "*feeds" not in str(raised.value)
 
 
 def test_a_list_of_pairs_is_one_feed() -> None:

@@ -113,7 +113,7 @@ def consumer(request, monkeypatch):
             yield is_ready
 
     monkeypatch.setattr(Feeds, "waking", observed)
-    for module in (Feeds.__module__, request.param.__module__):
+    for module in (Feeds.__module__, request.param.__init__.__module__):
         monkeypatch.setattr(import_module(module), "monotonic", lambda: consumer.now)
     with asyncio.Runner() as runner:
         runner.get_loop().set_default_executor(ThreadPoolExecutor(8))  # Each blocked feed occupies a thread.
