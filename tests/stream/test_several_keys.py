@@ -1,5 +1,7 @@
 """``by`` with several names gives tuple keys. Redis, tables and ``compare`` have their own files of this name."""
 
+# pytest: slow
+
 import asyncio
 import json
 import math
