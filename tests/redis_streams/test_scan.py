@@ -80,8 +80,6 @@ def loop_fixture(source):
 def read(request, loop, follow, database):
     """Like ``loop``, for a loop and for ``follow``."""
     if request.param == "loop":
-        if database.kind != "sqlite":
-            pytest.skip("a loop uses no database")
         return loop
 
     def run(query, **options):

@@ -97,7 +97,11 @@ def in_postgresql(host):
     url = f"postgresql://postgres@/tables?host={host}"
     with psycopg.connect(url, autocommit=True, options="-c TimeZone=UTC") as connection:
         connection.execute(DISCONNECT_OTHERS)
-        connection.execute("DROP SCHEMA public CASCADE; CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO PUBLIC")
+        # A schema of an earlier test would appear in this test's dumps.
+        schemas = "SELECT quote_ident(nspname) FROM pg_namespace WHERE nspname !~ '^(pg_|information_schema$)'"
+        for (schema,) in connection.execute(schemas).fetchall():
+            connection.execute(f"DROP SCHEMA {schema} CASCADE")
+        connection.execute("CREATE SCHEMA public; GRANT USAGE ON SCHEMA public TO PUBLIC")
         yield Database("postgresql", url, connection)
 
 
