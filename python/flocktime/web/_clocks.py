@@ -27,7 +27,7 @@ class ClockRow:
         offset_us: its time minus the flock's, microseconds; ``None``: unknown.
         error_us: error bound of the offset; ``None``: unknown.
         state: ``"differs"``: it is far from this member's clock, and it is undecided which of them is right.
-        is_os_clock: the offset is that of its OS clock. The member's own clock follows the flock.
+        is_os_clock: whether the offset belongs to the member's OS clock. The member's own clock follows the flock.
         distant_os_us: its OS clock minus the flock's time, if that OS clock is far from the flock.
         is_in_future: its timestamps are far ahead of the flock, whatever its clock shows now.
     """

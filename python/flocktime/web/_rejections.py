@@ -64,6 +64,7 @@ class Rejections:
 def _rejected_between(before: Sequence[int], after: Sequence[int]) -> Sequence[int]:
     """Return the nodes that were certainly rejected between two samples of ``refused_nodes``, given that some node was."""
     # A rejection moves its node to the end, so only the leading nodes that kept their order can have been quiet.
+    # Each test with ``in`` consumes the iterator up to its match, so it finds only nodes that are still in the same order.
     remaining = iter(before)
     moved = list(dropwhile(lambda node: node in remaining, after))
     return moved or after[-1:]

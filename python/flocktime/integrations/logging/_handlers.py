@@ -371,7 +371,7 @@ class EventBufferHandler(_Handler):
         passed = self.filter(record)
         if passed:
             self.emit(passed if isinstance(passed, logging.LogRecord) else record)  # A filter may replace the record.
-        return bool(passed)
+        return passed  # type: ignore[return-value]  # logging.Handler also returns the record, although its stub says bool.
 
     def emit(self, record: logging.LogRecord) -> None:
         """Push a record into the buffer, and set ``record.flocktime`` for any handlers that run after this handler."""
