@@ -21,6 +21,7 @@ except ModuleNotFoundError as error:
     # Here, pytest would print a traceback even for a UsageError.
     sys.exit("ERROR: the tests need an installed flocktime: pip install -e '.[testing]'")
 
+from flocktime import _process_clock
 from tests import quick
 from tests.campaigns.host_page import records
 from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
@@ -161,6 +162,12 @@ def rng(seed: int) -> Random:
     """Randomness that can be had again: the seed is among the captured output of a test that fails."""
     print(f"seed {seed}: run again with --seed {seed}")
     return Random(seed)
+
+
+@pytest.fixture(autouse=True)
+def _new_process_clock() -> None:
+    """A buffer that an earlier test has left behind would keep that test's clock, with its frozen date or its epoch."""
+    _process_clock._current = None
 
 
 @pytest.fixture(scope="session", autouse=True)

@@ -26,6 +26,11 @@ def _fresh_settings(monkeypatch):
     own_hosts.trusting.clear()
 
 
+@pytest.fixture(autouse=True)
+def _new_process_clock():
+    """Replaces the fixture of all other tests, because the clock of ``instrument`` stays the process clock."""
+
+
 @pytest.fixture(scope="session")
 def web_server():
     """A function that starts a server of ``web_servers.py`` with these arguments, once, and returns its URL."""

@@ -14,11 +14,6 @@ from tests.buffers import TIMEOUT_S, Running
 from tests.stamps import NOW_US
 
 
-@pytest.fixture(autouse=True)
-def _no_process_clock(monkeypatch):
-    monkeypatch.setattr(_process_clock, "_current", None)
-
-
 @pytest.fixture
 def service():
     """The process clock. Its drift limit exceeds the ``max_lead`` of a merge."""
