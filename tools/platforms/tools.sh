@@ -80,7 +80,7 @@ install_wheel() {
 try_python() {
   say "$1: unit and property tests, and a flock of four"
   "$2" -P -m pytest --color=no --numprocesses 2 --dist loadfile tests/unit tests/property tests/cli/test_platforms.py \
-    --ignore tests/unit/test_docstrings.py "${@:3}" | tee "$work/$1.log"
+    tests/processes/test_clock_shutdown.py --ignore tests/unit/test_docstrings.py "${@:3}" | tee "$work/$1.log"
   report "$1" "$(tail -n 1 "$work/$1.log")"
   report "$1" "$(python tools/platforms/flock.py "$2" "$2" "$2" "$2")"
   say "$1: demo"
