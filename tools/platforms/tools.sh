@@ -1,7 +1,7 @@
 # The compilers and emulators, and what all platforms do with them. Sourced by run.sh.
 
 # The latest Rust for which conda-forge has the standard libraries of all targets. It is older than the Rust that Cargo.toml
-# requires, so the builds pass --ignore-rust-version.
+# requires, so the builds pass --ignore-rust-version, and fail if the code of the wheel uses a newer feature.
 rust_version=1.94.0
 # The oldest Python that flocktime supports. Debian 13 provides it for ARM, and its source for musl.
 python_version=3.13

@@ -138,7 +138,7 @@ impl LockedReasons {
     }
 
     pub(super) fn get(&self) -> Reasons {
-        self.lock().map_or_default(|reasons| reasons.clone())
+        self.lock().as_deref().cloned().unwrap_or_default()
     }
 
     /// Acquires the lock. If the lock was inherited through a fork, its holder may not exist in this process, so this returns
