@@ -24,7 +24,7 @@ def in_databases(query: fs.Query, columns: dict[str, str], rows: list[Any], post
     create = ", ".join(f'unnest({{0}}::{kind}[]) AS "{name}"' for name, kind in columns.items())
     create = f"CREATE TEMPORARY TABLE records AS SELECT {create}"
     values = [list(column) for column in zip(*rows, strict=True)]
-    keys = 1 + len(query.windowed.key_columns)
+    keys = 1 + len(query.windowed._key_columns)
     with duckdb.connect() as database:
         database.execute(create.format("?"), values)
         yield _by_window(database.execute(query.sql()).fetchall(), keys)
