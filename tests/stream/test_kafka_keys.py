@@ -174,6 +174,25 @@ def test_a_failing_decoder_ends_the_loop_only_at_its_message(cluster):
     assert cluster.rebalances == 1
 
 
+@pytest.mark.parametrize("place", ["decode", "filter"])
+def test_an_outage_of_a_function_ends_the_loop_at_once(cluster, place):
+    """Each call may wait for a timeout, so the sample must not try all its messages first."""
+    calls = []
+
+    def look_up(value):
+        calls.append(value)
+        raise ConnectionError("the registry is away")
+
+    keyed(cluster)
+    if place == "decode":
+        source = cluster.results(by_pump(), decode=look_up)
+    else:
+        source = cluster.results(by_pump(stream=STREAM.filter(look_up)))
+    with pytest.raises(ConnectionError, match="at offset 0"):
+        list(source)
+    assert len(calls) == 2
+
+
 @both_sinks
 def test_a_group_that_has_committed_is_not_checked(cluster, collector, sink):
     """One commit in any partition is enough, so an upgrade stops no collector."""

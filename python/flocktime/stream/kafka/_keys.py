@@ -10,6 +10,7 @@ from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing
 from dataclasses import replace
+from itertools import takewhile
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, cast
 
@@ -20,6 +21,7 @@ from flocktime.stream.folds import collect
 from flocktime.stream.kafka._client.sample import Sample
 from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._plan import Plan
+from flocktime.stream.kafka._running.feed import ends_the_loop
 from flocktime.stream.kafka._running.marks import Marks
 from flocktime.stream.outcomes import Pane
 from flocktime.stream.query import Query
@@ -47,6 +49,9 @@ def check_keys(plan: Plan, topic: Topic, config: dict[str, Any], stop: Flag) -> 
     with closing(Sample(topic, config, sizes)) as sample:
         for number, messages in sample.batches():
             partitions[number].add(_until_stopped(messages, stop))
+            # During an outage of a schema registry, for example, each further message would wait for its own timeout.
+            if partitions[number].has_failed:
+                break
     by_key = defaultdict[object, list[_Part]](list)
     for number, partition in partitions.items():
         for pane in partition.finish():
@@ -70,9 +75,12 @@ class _SampledPartition:
         self._feed = plan.feed(number, self._simplified(plan.query))
         self._marks = Marks(self._feed.timing, 0)
         self._panes: list[Pane] = []
+        #: Whether one of the caller's functions has raised an error that would end the real run.
+        self.has_failed = False
 
     def add(self, messages: Iterator[Any]) -> None:
-        for _ in self._feed.steps(messages, self._marks):
+        until_failure = takewhile(lambda _: not self.has_failed, messages)
+        for _ in self._feed.steps(until_failure, self._marks):
             self._take_panes()
 
     def finish(self) -> list[Pane]:
@@ -87,6 +95,8 @@ class _SampledPartition:
                 self._panes.append(outcome)
             elif outcome.error is not None:
                 raise_interrupt(outcome.error)
+                if ends_the_loop(outcome.error):
+                    self.has_failed = True
 
     def _simplified(self, query: Query) -> Query:
         """Return a query that accepts the same records, but emits each record in exactly one pane."""

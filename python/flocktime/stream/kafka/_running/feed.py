@@ -118,8 +118,7 @@ class MessageFeed:
         if error is None:
             return
         raise_interrupt(error)
-        # An ``OSError`` never indicates a bad message, even if its class also derives from ``ValueError``.
-        if isinstance(error, OSError) or not isinstance(error, BAD):
+        if ends_the_loop(error):
             error.add_note(f"at offset {offset}. If that message is bad, raise a ValueError")
             raise error
 
@@ -201,6 +200,12 @@ class MessageFeed:
         if self._orders_by_arrival and isinstance(record, dict) and "flocktime" in record:
             self.has_ignored_field = True
         return self._moment(self.message.timestamp()[1])
+
+
+def ends_the_loop(error: Exception) -> bool:
+    """Whether an error of the caller's functions indicates something else than a bad message, such as an outage."""
+    # An ``OSError`` never indicates a bad message, even if its class also derives from ``ValueError``.
+    return isinstance(error, OSError) or not isinstance(error, BAD)
 
 
 def _parsed(value: bytes) -> Any:
