@@ -4,12 +4,17 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 from datetime import UTC, datetime
+from decimal import Decimal
 from uuid import uuid4
 
 import pytest
+import sqlalchemy as sa
 from django.db import connections
+from sqlalchemy.orm import mapped_column
 
+from flocktime import Clock
 from flocktime.integrations.replication import ReplicationError
+from flocktime.integrations.replication.sqlalchemy import Replicated, changes
 from tests.orms.sites import SITES
 
 SERVERS = ["postgresql", "mariadb", "mysql"]
@@ -69,6 +74,32 @@ def test_single_precision_values(readings, engine_name):
     for depth, level in enumerate(levels):
         site.save("Reading", depth=depth, level=level)
     assert [row["level"] for row in site.changes(model="Reading")["rows"]] == levels
+
+
+@pytest.mark.parametrize("engine_name", ["mariadb", "mysql"])
+def test_single_precision_values_that_load_as_decimals(base, new_session, engine_name):
+    """A price of 19.99 is not sent as 19.9899997711."""
+
+    class Price(Replicated, base):
+        __tablename__ = "prices"
+        sync_clock = Clock()
+        id = mapped_column(sa.Integer, primary_key=True)
+        amount = mapped_column(sa.Float(asdecimal=True))
+
+    session = new_session(base, engine_name)
+    session.add(Price(amount=Decimal("19.99")))
+    session.commit()
+    (row,) = changes(session, Price)["rows"]
+    assert Decimal(row["amount"]) == Decimal("19.99")
+
+
+@pytest.mark.parametrize("engine_name", ["mariadb", "mysql"])
+def test_the_greatest_single_precision_value(readings, engine_name):
+    """It is not rounded up to a number that the receiver rejects."""
+    eu, us = readings(engine_name, level="FLOAT(24)"), readings(engine_name, level="FLOAT(24)")
+    eu.save("Reading", depth=0, level=3.402823466e38)
+    us.pull(eu, "Reading")
+    assert us.sql("SELECT level * 1e0 FROM readings") == eu.sql("SELECT level * 1e0 FROM readings")
 
 
 @pytest.mark.parametrize("engine_name", SERVERS)

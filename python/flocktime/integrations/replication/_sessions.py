@@ -24,6 +24,8 @@ Hazards = defaultdict[str, list[str]]
 
 _ALL_DIGITS: Final = "3"
 _SINGLE: Final = struct.Struct("f")
+#: MySQL rejects a greater number for a ``FLOAT``, even if that number would round to this limit.
+_MAX_SINGLE: Final = 3.4028234663852886e38
 
 
 def prepare_to_send(table: Table, *, allow_row_security: bool) -> Hazards:
@@ -69,16 +71,19 @@ def shorten_singles(table: Table, batch: Batch, hazards: Hazards) -> None:
     """MySQL's ``FLOAT`` was read as a double. Send 0.1 instead of 0.10000000149011612, as PostgreSQL does."""
     if table.vendor != "mysql":
         return
-    for name in _among([column.name for column in table.columns], hazards["single"]):
+    kinds = {column.name: column.kind for column in table.columns}
+    for name in _among(kinds, hazards["single"]):
         for row in batch["rows"]:
             if isinstance(row[name], float):
                 row[name] = _shortest_single(row[name])
+            elif kinds[name] is Decimal and row[name] is not None:
+                row[name] = str(_shortest_single(float(row[name])))
 
 
 def _shortest_single(value: float) -> float:
     for digits in (6, 7, 8, 9):
         short = float(f"{value:.{digits}g}")
-        if _SINGLE.pack(short) == _SINGLE.pack(value):
+        if abs(short) <= _MAX_SINGLE and _SINGLE.pack(short) == _SINGLE.pack(value):
             return short
     return value
 
