@@ -85,6 +85,13 @@ def test_zeros_after_a_newline_are_no_wide_encoding():
     assert encoding_of(b"\n" + bytes(100) + LOG.encode()) == "utf-8"
 
 
+@pytest.mark.parametrize("stream", [1, 2], ids=["stdout", "stderr"])
+def test_a_header_of_dockers_api_is_no_wide_encoding(stream):
+    """The API puts the stream's number, three zeros and a length before each line of a container's log."""
+    header = bytes([stream, 0, 0, 0]) + len(LOG).to_bytes(4)
+    assert encoding_of(header + LOG.encode()) == "utf-8"
+
+
 @every_library
 def test_progress_counts_compressed_bytes(library):
     """The pieces have the requested size, however well the file is compressed."""

@@ -29,6 +29,8 @@ _MAGIC_BYTES: Final = 10
 #: Zero bytes that are no part of a UTF-16 or UTF-32 character. A file begins with such a hole if it was truncated while its
 #: writer had it open. ``echo > FILE`` leaves a newline before the hole.
 _HOLE: Final = re.compile(rb"\0{4}|\n\0{7}|\0+[^\0\xfe][^\0]")
+#: Docker's API puts a binary header before each line of a log. The header for stdout or stderr would pass for UTF-32.
+_DOCKER_HEADERS: Final = (b"\1\0\0\0", b"\2\0\0\0")
 
 
 class CannotDecompress(Exception):
@@ -41,7 +43,9 @@ class CutOff(CannotDecompress):
 
 def encoding_of(head: bytes) -> str:
     """Return the codec for a text that begins with these bytes: UTF-8, UTF-16 or UTF-32, with or without a byte-order mark."""
-    return "utf-8" if _HOLE.match(head) else json.detect_encoding(head)
+    if _HOLE.match(head) or head.startswith(_DOCKER_HEADERS):
+        return "utf-8"
+    return json.detect_encoding(head)
 
 
 def is_compressed(head: bytes) -> bool:
