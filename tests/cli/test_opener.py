@@ -174,3 +174,22 @@ def test_the_suggested_reference_can_be_pasted(capsys):
     assert main(["deskew", "input", "--output", "output"]) == 0
     advice = capsys.readouterr().err.partition("otherwise use ")[2].splitlines()[0]
     assert shlex.split(advice) == ["--reference", name]
+
+
+@pytest.mark.parametrize(("library", "suffix"), list(zip(LIBRARIES, [".gz", ".bz2", ".xz", ".zst"], strict=False)))
+def test_a_corrected_file_has_the_format_of_its_name(library, suffix):
+    """``deskew`` gives each file in an output directory the name of its input."""
+    Path("output").mkdir()
+    Path("input").mkdir()
+    Path(f"input/traces.json{suffix}").write_bytes(library.compress(traces(range(1, 6)).encode()))
+    assert main(["deskew", "input", "--output", "output"]) == 0
+    assert library.decompress(Path(f"output/traces.json{suffix}").read_bytes()).count(b"moved_by") == 5
+
+
+def test_an_output_format_without_its_module_is_refused(monkeypatch, capsys):
+    """No file with a misleading name is left behind."""
+    monkeypatch.setitem(sys.modules, "compression.zstd", None)
+    Path("input").write_text(traces(range(1, 6)))
+    assert main(["deskew", "input", "--output", "output.zst"]) == 2
+    assert "Choose a name that ends with .gz" in capsys.readouterr().err
+    assert [path.name for path in Path().iterdir()] == ["input"]

@@ -3,15 +3,15 @@
 from __future__ import annotations
 
 import argparse
-import gzip
 import os
 import shutil
 import sys
 from collections.abc import Callable, Iterator
 from contextlib import ExitStack, contextmanager, nullcontext
+from importlib import import_module
 from pathlib import Path
 from tempfile import TemporaryDirectory
-from typing import Final
+from typing import BinaryIO, Final
 
 from flocktime._parsing.files import is_compressed
 from flocktime.cli._shared.console import whole, without_garbage_collection
@@ -25,6 +25,9 @@ NOTHING_COMPARED: Final = 3
 
 #: A file cannot be read or written. The usual code of a failed command would mean that nothing was compared.
 FILE_FAILED: Final = 2
+
+#: Maps the suffix of an output file to the module that compresses it.
+_COMPRESSORS: Final = {".gz": "gzip", ".bz2": "bz2", ".xz": "lzma", ".zst": "compression.zstd"}
 
 MAX_EVENTS: Final = 999_999_999
 MAX_MIB: Final = 1024  # a replay needs many times the size of the file in memory
@@ -77,7 +80,7 @@ def _copy(pipe: Path, copy: Path, most: Limits | None) -> None:
 def complete_file(path: Path | None, *, may_compress: bool = True) -> Iterator[Callable[[bytes], object]]:
     """Writes a file that appears when it is complete, or standard output, a pipe or a device.
 
-    With ``may_compress``, a file whose name ends with ``.gz`` is compressed.
+    With ``may_compress``, a file whose name ends with ``.gz``, ``.bz2``, ``.xz`` or ``.zst`` is compressed.
     """
     if path is None or (path.exists() and not path.is_file()):
         with nullcontext(sys.stdout.buffer) if path is None else path.open("wb") as file:
@@ -87,13 +90,28 @@ def complete_file(path: Path | None, *, may_compress: bool = True) -> Iterator[C
     path = path.resolve()  # a link remains one
     part = path.with_name(f"{path.name}.{os.getpid()}.part")
     try:
-        with gzip.open(part, "wb") if may_compress and path.suffix == ".gz" else part.open("wb") as file:
+        with _create(part, path.suffix) if may_compress else part.open("wb") as file:
             yield file.write
         if path.exists():
             shutil.copymode(path, part)
         part.replace(path)
     finally:
         part.unlink(missing_ok=True)
+
+
+def _create(path: Path, suffix: str) -> BinaryIO:
+    """Open a file for writing, with the compression that this suffix stands for."""
+    module = _COMPRESSORS.get(suffix)
+    if module is None:
+        return path.open("wb")
+    try:
+        library = import_module(module)
+    except ImportError:
+        raise ValueError(
+            f"cannot write a {suffix} file, because this Python lacks the module {module}. Choose a name that ends with .gz"
+        ) from None
+    file: BinaryIO = library.open(path, "wb")
+    return file
 
 
 @contextmanager

@@ -45,7 +45,7 @@ def add_arguments(parser: argparse.ArgumentParser) -> None:
         type=_output_path,
         metavar="PATH",
         help="the output file (default: standard output), or an existing directory if the input is a directory or several "
-        "files. A file whose name ends with .gz is compressed",
+        "files. A file whose name ends with .gz, .bz2, .xz or .zst is compressed",
     )
     parser.add_argument("--trace", type=_trace_id, metavar="ID", help="write only this trace, as one JSON document")
     parser.add_argument(
