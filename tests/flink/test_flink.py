@@ -162,10 +162,12 @@ def test_logs_that_are_not_merged_are_refused(rng: Random, tmp_path: Path) -> No
 
 def test_idle_sources_are_refused(tmp_path: Path) -> None:
     """Flink would drop the records of a source that continues, which the statements cannot notice."""
+    on = environment(None, 1, **{"table.exec.source.idle-timeout": "5 s"})
+    create(on, tmp_path / "job")
     with pytest.raises(ValueError, match="table.exec.source.idle-timeout is 5 s, .*: set it to 0 ms"):
-        run_on_flink(TUMBLING, environment(None, 1, **{"table.exec.source.idle-timeout": "5 s"}))
+        run_on_flink(TUMBLING, on)
     on = environment(None, 1)
-    create(on, tmp_path, **{"scan.watermark.idle-timeout": "5 s"})
+    create(on, tmp_path / "table", **{"scan.watermark.idle-timeout": "5 s"})
     with pytest.raises(ValueError, match="scan.watermark.idle-timeout of the table records is 5 s, .*: set it to 0 ms"):
         run_on_flink(TUMBLING, on)
 
@@ -174,12 +176,11 @@ def test_idle_sources_are_refused(tmp_path: Path) -> None:
     ("columns", "name"),
     [
         ("`at` BIGINT, received AS `at` + 1", "received"),
-        ("`at` BIGINT, received BIGINT METADATA FROM 'file.size'", "received"),
         ("received BIGINT, `at` AS received - 1", "at"),
     ],
 )
 def test_times_that_are_not_stored_are_refused(columns: str, name: str, tmp_path: Path) -> None:
-    """The error names the computed or metadata column, and the way to use Kafka's timestamps."""
+    """The error names the computed column, and the way to use Kafka's timestamps."""
     on = environment(None, 1)
     storage = f"'connector' = 'filesystem', 'path' = '{tmp_path}', 'format' = 'csv'"
     on.execute_sql(f"CREATE TABLE records ({columns}) WITH ({storage})")
@@ -192,6 +193,24 @@ def create_csv_tables(on: Any, folder: Path, tables: dict[str, str]) -> None:
     for name, columns in tables.items():
         storage = f"'connector' = 'filesystem', 'path' = '{folder}/{name}', 'format' = 'csv', 'csv.null-literal' = '-'"
         on.execute_sql(f"CREATE TABLE {name} ({columns}) WITH ({storage})")
+
+
+@pytest.mark.parametrize("virtual", ["", "VIRTUAL"])
+def test_an_arrival_may_be_metadata(virtual: str, tmp_path: Path) -> None:
+    """The file has 10 bytes, so each record arrives at 10 s. The first record is then late, and the last is from the future."""
+    stream = fs.Stream(time="at", arrival="received", unit="s", max_delay=2, max_lead=5)
+    on = environment(None, 1)
+    tables = {
+        "records": f"`at` BIGINT, received BIGINT METADATA FROM 'file.size' {virtual}",
+        "results": "s BIGINT, n BIGINT",
+        "asides": "`at` BIGINT, received BIGINT, t TIMESTAMP(3), r STRING",
+    }
+    create_csv_tables(on, tmp_path, tables)
+    (tmp_path / "records").mkdir()
+    (tmp_path / "records" / "log.csv").write_text("1\n8\n9\n999\n")
+    run_on_flink(stream.window(fs.Tumbling(2)).agg(n=fs.count()), on)
+    assert read(tmp_path / "results") == [["8", "2"]]
+    assert sorted((row[0], row[-1]) for row in read(tmp_path / "asides")) == [("1", "late"), ("999", "future")]
 
 
 def test_names_and_times_may_be_odd(tmp_path: Path) -> None:

@@ -163,7 +163,8 @@ class Trial:
         limit = threading.Timer(300, stop.set)
         limit.start()
         try:
-            for partition, panes in results(self.query, config, self.topic, aside=put_aside, stop=stop):
+            source = results(self.query, config, self.topic, aside=put_aside, stop=stop, per_partition=True)
+            for partition, panes in source:
                 for pane in panes:
                     window = pane.key, pane.start
                     parts[window][partition] = pane.value.values()
