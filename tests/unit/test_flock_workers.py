@@ -62,9 +62,12 @@ def test_the_log_may_use_the_same_clock(way: str, tmp_path: Path, caplog: pytest
         handler.flush()
         return [caplog.text.count(text) for text in (REMEDY, "first request")]
 
+    # These versions drop a record that is logged while another is handled: https://github.com/python/cpython/pull/135858
+    drops_warning = way != "buffer" and sys.version_info[:3] in {(3, 13, 4), (3, 13, 5)}
+    warnings = 0 if drops_warning else 1
     with Flock() as flock:
         buffer = EventBuffer(8, clock=flock.clock)
-        assert forked([work], tmp_path) == [[1, 1]]
+        assert forked([work], tmp_path) == [[warnings, 1]]
 
 
 @pytest.mark.parametrize("has_page", [False, True])
