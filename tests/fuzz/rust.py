@@ -8,7 +8,6 @@ import subprocess
 import sys
 import threading
 from functools import cache
-from pathlib import Path
 
 from tests.fuzz import rust_seeds
 from tests.fuzz.worker import MAX_BYTES
@@ -24,6 +23,9 @@ PARSERS = {
 NAMES = list(PARSERS)
 MAX_LENGTH = 4096
 BUILDS = ROOT / "target" / "fuzzing"
+#: ``llvm-cov`` reads only the profiles of a compiler with its own LLVM version, and conda-forge lacks the LLVM of our Rust.
+#: The fuzzer itself is built with our Rust.
+COVERAGE_TOOLS = ["rust=1.94.0", "llvm-tools=21"]
 
 #: libFuzzer's feedback: a counter for each edge, and the operands of each comparison. These flags work on stable Rust.
 FEEDBACK = [
@@ -57,7 +59,7 @@ class RustTarget:
     def percent_reached(self, folder):
         """Return the share of the parser's lines that the corpus reaches, and write the details to ``coverage.txt``."""
         with preparing:
-            program, tools = replayer(), llvm_tools()
+            program, tools = replayer(), coverage_tools()
         raw, merged = folder / "coverage.profraw", folder / "coverage.profdata"
         environment = os.environ | {"LLVM_PROFILE_FILE": str(raw)}
         subprocess.run(self.capped(program, folder / "corpus"), env=environment, check=True)
@@ -80,19 +82,21 @@ class RustTarget:
 
 @cache
 def fuzzer():
-    return build("fuzz", FEEDBACK, "--features=libfuzzer")
+    return build("cargo", "fuzz", FEEDBACK, "--features=libfuzzer")
 
 
 @cache
 def replayer():
     """Return the program that replays a corpus and counts the lines that run."""
-    return build("dev", ["-Cinstrument-coverage"])
+    tools = coverage_tools()
+    options = ["--ignore-rust-version", "--config", f"build.rustc='{tools / 'rustc'}'"]
+    return build(tools / "cargo", "dev", ["-Cinstrument-coverage"], *options)
 
 
-def build(profile, flags, *options):
+def build(cargo, profile, flags, *options):
     # With an explicit --target, Cargo does not apply the flags to build scripts and macros.
     host = about_rustc(r"host: (\S+)")
-    command = ["cargo", "build", "--quiet", "--locked", "--package=flocktime-fuzz", f"--profile={profile}", *options]
+    command = [cargo, "build", "--quiet", "--locked", "--package=flocktime-fuzz", f"--profile={profile}", *options]
     command += [f"--target={host}", f"--target-dir={BUILDS}"]
     command += ["--config", f"target.'cfg(all())'.rustflags={json.dumps(flags)}"]
     # RUSTFLAGS would replace the flags, and the fuzzer would run without feedback.
@@ -102,19 +106,14 @@ def build(profile, flags, *options):
 
 
 @cache
-def llvm_tools():
-    """Return the folder of ``llvm-cov`` and ``llvm-profdata``, which must match the LLVM version of ``rustc``."""
-    libraries = subprocess.check_output(["rustc", "--print=target-libdir"], cwd=ROOT, text=True)
-    of_rustup = Path(libraries.strip()).with_name("bin")
-    if (of_rustup / "llvm-cov").exists():
-        return of_rustup
-    version = about_rustc(r"LLVM version: (\d+)")
-    prefix = BUILDS / f"llvm-{version}"
+def coverage_tools():
+    """Install ``COVERAGE_TOOLS``, and return the folder of their programs."""
+    prefix = BUILDS / "coverage"
     if not (prefix / "bin" / "llvm-cov").exists():
         if not shutil.which("micromamba"):
-            sys.exit(f"llvm-cov {version} is missing. Run `rustup component add llvm-tools`, or install micromamba")
+            sys.exit("micromamba is missing. Install it from https://mamba.readthedocs.io")
         command = ["micromamba", "create", "--quiet", "--yes", f"--prefix={prefix}", "--channel=conda-forge"]
-        subprocess.run([*command, f"llvm-tools={version}"], stdout=subprocess.DEVNULL, check=True)
+        subprocess.run([*command, *COVERAGE_TOOLS], stdout=subprocess.DEVNULL, check=True)
     return prefix / "bin"
 
 

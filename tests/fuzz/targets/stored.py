@@ -32,8 +32,8 @@ QUERIES = [
     fs.Stream(time="iso", max_delay=2).window(fs.Session(5), by="key").agg(n=fs.count()),
 ]
 RECORDS_DELETED = flocktime.stream.redis.RecordsDeleted, flocktime.stream.kafka.RecordsDeleted
-#: The messages for data that is valid, but belongs to another version or another query.
-INCOMPATIBLE = re.compile("a newer version|has format version|sessions cannot continue")
+#: The messages for data that is valid, but belongs to another version, another query or a table.
+INCOMPATIBLE = re.compile("a table follows|a newer version|has format version|sessions cannot continue")
 
 
 class HashField(NamedTuple):
