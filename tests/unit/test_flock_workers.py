@@ -62,8 +62,9 @@ def test_the_log_may_use_the_same_clock(way: str, tmp_path: Path, caplog: pytest
         handler.flush()
         return [caplog.text.count(text) for text in (REMEDY, "first request")]
 
-    # These versions drop a record that is logged while another is handled: https://github.com/python/cpython/pull/135858
-    drops_warning = way != "buffer" and sys.version_info[:3] in {(3, 13, 4), (3, 13, 5)}
+    # With this attribute, Python 3.13.4 and 3.13.5 drop a record that is logged while another record is handled.
+    # Debian's build already contains the repair: https://github.com/python/cpython/pull/135858
+    drops_warning = way != "buffer" and hasattr(logging.Logger, "_tls")
     warnings = 0 if drops_warning else 1
     with Flock() as flock:
         buffer = EventBuffer(8, clock=flock.clock)

@@ -81,7 +81,8 @@ try_python() {
   say "$1: unit and property tests, and a flock of four"
   "$2" -P -m pytest --color=no --numprocesses 2 --dist loadfile tests/unit tests/property tests/cli/test_platforms.py \
     tests/processes/test_clock_shutdown.py --ignore tests/unit/test_docstrings.py "${@:3}" | tee "$work/$1.log"
-  report "$1" "$(tail -n 1 "$work/$1.log")"
+  # Wine exits with 0 if a program crashes, so the summary must show the result.
+  report "$1" "$(grep --text -E '^=+ [0-9]+ passed' "$work/$1.log")"
   report "$1" "$(python tools/platforms/flock.py "$2" "$2" "$2" "$2")"
   say "$1: demo"
   "$2" -P -m flocktime demo --seconds 1

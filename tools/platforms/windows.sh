@@ -15,6 +15,8 @@ windows() {
 install_windows_python() {
   [ ! -x "$windows_python" ] || return 0
   from_conda windows --platform win-64 "python=$python_version" python-gil
+  # This module calls a function that Wine 8 lacks. Without the module, `platform` asks Windows in other ways.
+  rm --force "$work/windows/DLLs/_wmi.pyd"
   local variables=("WINEPREFIX=$work/wine" WINEDEBUG=-all 'WINEDLLOVERRIDES=mscoree,mshtml=;winemenubuilder.exe=d')
   env "${variables[@]}" wineboot --init
   x86_64-w64-mingw32-gcc -shared tools/platforms/bcryptprimitives.c -ladvapi32 \
