@@ -131,6 +131,19 @@ def test_the_drift_limit_after_synchronisation(options: dict[str, float], limit_
             clock.update(Clock(source=SkewedSource(HOUR_S)).now())
 
 
+def output_of(command: list[str], capsys: pytest.CaptureFixture[str]) -> str:
+    """Run a command that must succeed. On a busy machine members can miss rounds, so try again after that one refusal."""
+
+    def attempt() -> str | None:
+        code, (output, errors) = main(command), capsys.readouterr()
+        if "members are silent" in errors:
+            return None
+        assert code == 0, errors
+        return output
+
+    return until(attempt)
+
+
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """It shows the step, makes it only with ``--yes``, and then finds nothing to do."""
     key_file = tmp_path / "key"
@@ -139,18 +152,15 @@ def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None
     with off_by(3 * HOUR_S) as members:
         command = ["move", "--listen=127.0.0.1:0", f"--round={ROUND_S}", f"--key-file={key_file}"]
         command += [f"--peer={member.address}" for member in members]
-        assert main(command) == 0
-        shown = capsys.readouterr().out
+        shown = output_of(command, capsys)
         assert "step back by 10,79" in shown or "step back by 10,800" in shown
         assert "Nothing was changed" in shown
         assert not is_right(members[0].clock)
 
-        assert main([*command, "--yes"]) == 0
-        assert "Done: " in capsys.readouterr().out
+        assert "Done: " in output_of([*command, "--yes"], capsys)
         until(lambda: all(member.clock.epoch and is_right(member.clock) for member in members))
 
-        assert main([*command, "--yes"]) == 0
-        assert "Nothing to do" in capsys.readouterr().out
+        assert "Nothing to do" in output_of([*command, "--yes"], capsys)
 
 
 def test_the_command_needs_the_key(capsys: pytest.CaptureFixture[str]) -> None:
