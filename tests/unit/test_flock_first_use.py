@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from concurrent.futures import ThreadPoolExecutor
+from dataclasses import replace
 from types import SimpleNamespace
 
 import pytest
@@ -122,14 +123,35 @@ def status_of(offsets_s, state="joining", peer_state="synchronised", **fields):
 )
 def test_how_long_the_wait_lasts(slept, status, wait_s):
     """Silent peers cost 0.5 s. Only a majority of at least two peers that are behind costs up to 10 s."""
-    _first_use.wait_if_ahead(lambda: status, _first_use.OFFSETS_S)
+    _first_use.wait_if_ahead(lambda: status, _first_use.OFFSETS_S, len(status.peers) + len(status.names))
     assert sum(slept) == pytest.approx(wait_s, abs=0.01)
+
+
+@pytest.mark.parametrize(
+    "first",
+    [
+        status_of([-HOUR_S]),
+        status_of([0]),
+        status_of([], counters={"own_addresses": 1}),
+    ],
+    ids=["a right peer", "a peer that is ahead too", "the member itself"],
+)
+@pytest.mark.parametrize("has_host_name", [False, True])
+def test_the_first_answer_does_not_end_the_wait(slept, first, has_host_name):
+    """The first peer can answer before the member has contacted the other peers, which the status then lacks."""
+    entries = 4
+    if has_host_name:
+        entries = 1
+        first = replace(first, names=({"addresses": ["a", "b", "c", "d"], "error": None},))
+    statuses = iter([first])
+    _first_use.wait_if_ahead(lambda: next(statuses, status_of([-HOUR_S] * 3)), _first_use.OFFSETS_S, entries)
+    assert sum(slept) == pytest.approx(10, abs=0.01)
 
 
 def test_lost_peers_do_not_end_the_wait(slept):
     """A member that is known to be ahead keeps waiting while its peers are silent."""
     statuses = iter([status_of([-HOUR_S, -HOUR_S])])
-    _first_use.wait_if_ahead(lambda: next(statuses, status_of([None, None])), _first_use.OFFSETS_S)
+    _first_use.wait_if_ahead(lambda: next(statuses, status_of([None, None])), _first_use.OFFSETS_S, 2)
     assert sum(slept) == pytest.approx(10, abs=0.01)
 
 

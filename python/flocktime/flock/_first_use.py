@@ -19,12 +19,13 @@ _POLL_S: Final = 0.005
 _ENDED: Final = ("stopped", "failed", "detached")
 
 
-def wait_if_ahead(read: Callable[[], FlockStatus], offsets_due_s: float) -> None:
+def wait_if_ahead(read: Callable[[], FlockStatus], offsets_due_s: float, entries: int) -> None:
     """Wait until the peers have shown whether the OS clock is ahead. If it is, wait until the clock follows the flock.
 
     Args:
         read: returns the member's status.
         offsets_due_s: the monotonic time after which silent peers are no longer awaited.
+        entries: the length of the list of peers.
     """
     deadline_s = monotonic() + _AHEAD_S
     was_ahead = False
@@ -33,7 +34,8 @@ def wait_if_ahead(read: Callable[[], FlockStatus], offsets_due_s: float) -> None
         behind = sum(lead_us > status.max_drift_us for lead_us in leads_us)
         # The offsets are unknown for a moment whenever the member loses its peers, so the first verdict stands.
         was_ahead = was_ahead or (behind >= _MIN_WITNESSES and 2 * behind > len(leads_us))
-        if not was_ahead and (monotonic() >= offsets_due_s or _has_heard_enough(status, len(leads_us) - behind)):
+        has_heard_enough = _has_heard_enough(status, entries, len(leads_us) - behind)
+        if not was_ahead and (monotonic() >= offsets_due_s or has_heard_enough):
             return
         time.sleep(_POLL_S)
 
@@ -51,10 +53,14 @@ def _leads_us(status: FlockStatus) -> list[float]:
     ]
 
 
-def _has_heard_enough(status: FlockStatus, not_behind: int) -> bool:
+def _has_heard_enough(status: FlockStatus, entries: int, not_behind: int) -> bool:
     """Whether further answers cannot show that most peers are behind."""
     if any(not name["addresses"] and not name["error"] for name in status.names):
         return False  # a host name is still being resolved
-    if not status.peers:
-        return status.counters["own_addresses"] > 0  # otherwise the member has not taken up its list yet
-    return 2 * not_behind >= len(status.peers) or all(peer.offset_us is not None for peer in status.peers)
+    # The member contacts its peers one after the other, and ``status.peers`` lacks a peer until then.
+    addresses = entries - len(status.names) + sum(len(name["addresses"]) for name in status.names)
+    peers = max(addresses - status.counters["own_addresses"], len(status.peers))
+    if not peers:
+        return status.counters["own_addresses"] > 0  # otherwise the function for the peers has returned none yet
+    answered = sum(peer.offset_us is not None for peer in status.peers)
+    return 2 * not_behind >= peers or answered == peers

@@ -198,6 +198,7 @@ class Flock(Single):
         self._may_wait = self._steer and until_ready == "os" and can_measure
         self._waits_at_first_use = self._may_wait
         self._waits_out_lead = page is not None and source is None
+        self._listed = len(names)
         self._offsets_due_s = monotonic() + OFFSETS_S if names or callable(peers) else 0.0
 
     def _open_page(self, page: str | os.PathLike[str], /, **options: Any) -> Clock:
@@ -226,7 +227,9 @@ class Flock(Single):
     def _wait_at_first_use(self) -> None:
         """Call this before anything that issues a timestamp. All threads that arrive during the wait also wait."""
         if self._waits_at_first_use:
-            wait_if_ahead(self.status, self._offsets_due_s)
+            lookup = self._running.lookup
+            entries = self._listed if lookup is None else lookup.count
+            wait_if_ahead(self.status, self._offsets_due_s, entries)
             self._waits_at_first_use = False
         if self._waits_out_lead:
             wait_out_lead(self._clock)
@@ -319,6 +322,7 @@ class Flock(Single):
         if names and self.address is None:
             raise ValueError(_NO_SOCKET)
         self._member.set_peers(names)
+        self._listed = len(names)
         if self._may_wait and not self._offsets_due_s:  # An earlier use of ``clock`` had no peers to wait for.
             self._waits_at_first_use = True
         self._offsets_due_s = monotonic() + OFFSETS_S if names else 0.0

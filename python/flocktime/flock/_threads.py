@@ -73,7 +73,8 @@ class PeerLookup:
         self._stopping = threading.Event()
         #: Why the latest call failed, or ``None``.
         self.error: str | None = None
-        self._count = 0
+        #: How many entries the latest successful call has returned.
+        self.count = 0
         failure = self._update()
         if failure is not None:
             raise ValueError(f"peers() failed: {self.error}") from failure
@@ -89,10 +90,10 @@ class PeerLookup:
     def _run(self) -> None:
         retry_s = _FIRST_RETRY_S
         while True:
-            if self.error is None and self._count >= _MIN_PEERS:
+            if self.error is None and self.count >= _MIN_PEERS:
                 pause_s, retry_s = self._every_s, _FIRST_RETRY_S
             else:
-                pause_s = min(retry_s, self._every_s, self._every_s if self._count else _EMPTY_RETRY_S)
+                pause_s = min(retry_s, self._every_s, self._every_s if self.count else _EMPTY_RETRY_S)
                 retry_s = 2 * pause_s
             self._pause(pause_s)
             if self._stopping.is_set():
@@ -113,7 +114,7 @@ class PeerLookup:
         except Exception as error:
             self.error = f"{type(error).__name__}: {error}"
             return error
-        self.error, self._count = None, len(names)
+        self.error, self.count = None, len(names)
         return None
 
 
