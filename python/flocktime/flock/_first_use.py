@@ -59,8 +59,9 @@ def _has_heard_enough(status: FlockStatus, entries: int, not_behind: int) -> boo
         return False  # a host name is still being resolved
     # The member contacts its peers one after the other, and ``status.peers`` lacks a peer until then.
     addresses = entries - len(status.names) + sum(len(name["addresses"]) for name in status.names)
-    peers = max(addresses - status.counters["own_addresses"], len(status.peers))
+    own_addresses = status.counters.get("own_addresses", 0)
+    peers = max(addresses - own_addresses, len(status.peers))
     if not peers:
-        return status.counters["own_addresses"] > 0  # otherwise the function for the peers has returned none yet
+        return own_addresses > 0  # otherwise the function for the peers has returned none yet
     answered = sum(peer.offset_us is not None for peer in status.peers)
     return 2 * not_behind >= peers or answered == peers
