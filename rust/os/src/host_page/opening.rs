@@ -107,7 +107,9 @@ impl HostPage {
         };
         let begun = page.begin(is_replaced, modified, config.lock_timeout);
         if is_replaced {
-            begun.and_then(|()| page.announce_memory(config.lock_timeout)).inspect_err(|_| live::remove(memory))?;
+            begun.inspect_err(|_| live::remove(memory))?;
+            // If this fails, the memory must stay, because other processes may already be using it.
+            page.announce_memory(config.lock_timeout)?;
         } else {
             begun?;
         }
@@ -150,7 +152,7 @@ impl HostPage {
         let share = || self.file.try_share().map(|shared| shared.then_some(())).map_err(Fault::os("locking"));
         wait_for(timeout, FILE_LOCK_PAUSE, share)?.ok_or(Fault::Unshared)?;
         // The operating system first releases the claim. Before it grants the share, another process may have replaced the memory.
-        let ledger = read_ledger(&*self.file, self.header.id).map_err(Fault::os("reading"))?;
+        let ledger = read_ledger(&*self.disk, self.header.id).map_err(Fault::os("reading"))?;
         if ledger.memory() == self.memory { Ok(()) } else { Err(Fault::Unshared) }
     }
 }
