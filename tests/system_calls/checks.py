@@ -22,8 +22,9 @@ MAX_FAILURES_PER_S = 200
 
 def stated_limits(journal: Journal) -> list[str]:
     limits = [limit for limit in STATED_LIMITS if journal.mentions(limit)]
-    # If CPython cannot allocate the first frame of a thread, it prints this, and Thread.start() waits for ever.
-    if journal.mentions("Exception ignored in thread started by") and journal.mentions("MemoryError"):
+    # If CPython cannot allocate the first frame of a thread, it prints this line, and Thread.start() waits for ever.
+    # The line that names the thread needs memory too, so it can be missing. An ordinary traceback ends without the colon.
+    if "MemoryError: " in journal.messages():
         limits.append("CPython has no memory for a new thread")
     return limits
 
