@@ -12,6 +12,7 @@ from flocktime.stream._table import pending, progress, transactions
 from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream._table.statements import UPSERT_IF_CHANGED
 from flocktime.stream.redis import _checkpoints, _collector, _following, _lease, results
+from flocktime.stream.redis._renewal import Renewal
 from flocktime.stream.redis._scripts import RENEW, SAVE
 from tests.redis_streams.collecting import CHECKPOINT, PAST, RUNNING_COUNT, fill, set_constants
 from tests.waiting import LIMIT_S, until
@@ -51,6 +52,18 @@ def follow(client, database, monkeypatch):
     return run
 
 
+@pytest.fixture
+def instant_renewals(monkeypatch):
+    """Each renewal ends before the next statement, because the collector skips a renewal while the previous one runs."""
+    start = Renewal.start
+
+    def start_and_wait(renewal):
+        start(renewal)
+        renewal._thread.join()
+
+    monkeypatch.setattr(Renewal, "start", start_and_wait)
+
+
 def serial(client):
     """Each renewal of the lease increases it."""
     return int(client.hget(CHECKPOINT, "serial"))
@@ -62,16 +75,12 @@ def outage():
     return error
 
 
-def renewals():
-    return [thread for thread in threading.enumerate() if thread.name == "flocktime-lease"]
-
-
+@pytest.mark.usefixtures("instant_renewals")
 def test_a_slow_transaction_renews_the_lease(client, database, follow, caplog):
     """Each statement takes two seconds. Afterwards, the collector still owns its lease."""
     serials = []
 
     def take_two_seconds(clock):
-        until(lambda: not renewals())
         serials.append(serial(client))
         clock.now += 2
 
@@ -80,13 +89,13 @@ def test_a_slow_transaction_renews_the_lease(client, database, follow, caplog):
     assert (len(database.keys()), caplog.text) == (KEYS, "")
 
 
+@pytest.mark.usefixtures("instant_renewals")
 def test_attempts_that_fail_at_once_do_not_renew_the_lease(client, follow):
     """A healthy standby must be able to take over."""
     serials = []
 
     def fail_five_times(clock):
         clock.now += 2
-        until(lambda: not renewals())
         if len(serials) < 5:
             serials.append(serial(client))
             raise outage()
@@ -95,13 +104,13 @@ def test_attempts_that_fail_at_once_do_not_renew_the_lease(client, follow):
     assert serials == [serials[0]] * 5
 
 
+@pytest.mark.usefixtures("instant_renewals")
 def test_only_two_slow_attempts_renew_the_lease(client, follow):
     """Each of five attempts fails at its second row."""
     serials = []
 
     def fail_at_the_second_row(clock):
         clock.now += 2
-        until(lambda: not renewals())
         serials.append(serial(client))
         if len(serials) <= 10 and len(serials) % 2 == 0:
             raise outage()
@@ -127,7 +136,7 @@ def test_the_transaction_commits_while_redis_hangs(client, database, follow, mon
     has_hung = threading.Event()
 
     def hang_until_the_commit(*arguments, **options):
-        if RENEW in arguments and threading.current_thread() in renewals():
+        if RENEW in arguments and threading.current_thread().name == "flocktime-lease":
             with closing(sqlite3.connect(database.url, timeout=LIMIT_S)) as reader:
                 until(lambda: reader.execute("SELECT count(*) FROM results").fetchone() == (KEYS,))
             has_hung.set()
