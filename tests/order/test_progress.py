@@ -128,9 +128,9 @@ def test_threads_advance_together() -> None:
     def advance(start: int) -> None:
         for position in range(start, 5_000, 4):
             applied.advance("a", position)
-            assert not applied.missing(past(a=max(position, 1)))
+            assert not applied.missing(past(a=position))
 
-    together(*(lambda start=start: advance(start) for start in range(4)))  # type: ignore[misc]
+    together(*(lambda start=start: advance(start) for start in range(1, 5)))  # type: ignore[misc]
     assert applied.missing(past(a=5_000)) == {"a": 5_000}
     assert not applied.missing(past(a=4_999))
 
