@@ -14,6 +14,7 @@ import pytest
 from flocktime import Clock
 from flocktime.flock import Flock, FlockStatus, StateChange, new_key
 from flocktime.testing import SkewedSource
+from tests.buffers import Running
 from tests.waiting import until
 
 if TYPE_CHECKING:
@@ -57,6 +58,29 @@ def let_close_wait(monkeypatch: pytest.MonkeyPatch) -> None:
     """Make ``close`` wait for the threads of a flock for longer than half a second, which a busy machine may exceed."""
     for module in ("_threads", "_problems"):
         monkeypatch.setattr(f"flocktime.flock.{module}._CLOSE_TIMEOUT_S", TIMEOUT_S)
+
+
+@contextmanager
+def publisher(page: Path) -> Iterator[Flock]:
+    """A member that publishes on the page every few milliseconds, and keeps the page even if its thread is paused.
+
+    A member that is silent for five rounds loses its page. So the rounds are long, and a thread ends each round early.
+    """
+    source, stopping = SkewedSource(), threading.Event()
+
+    def end_rounds() -> None:
+        while not stopping.wait(0.005):
+            source.step(TIMEOUT_S)
+            source.set_wall(-TIMEOUT_S)
+            member.set_peers([])  # This call wakes the member's thread.
+
+    with Flock("127.0.0.1:0", page=page, source=source, round=TIMEOUT_S) as member:
+        thread = Running(end_rounds)
+        try:
+            yield member
+        finally:
+            stopping.set()
+            thread.result()
 
 
 class Changes:

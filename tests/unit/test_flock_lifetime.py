@@ -12,7 +12,7 @@ import pytest
 from flocktime import EventBuffer, Flock, FlockError, PageError
 from flocktime.flock._listening import are_in_conflict
 from flocktime.testing import SkewedSource
-from tests.unit.flocks import ROUND_S, Changes, flocks, is_right, together
+from tests.unit.flocks import ROUND_S, Changes, flocks, is_right, publisher, together
 from tests.waiting import until
 
 HERE = "127.0.0.1:0"
@@ -117,7 +117,7 @@ def test_a_factory_with_a_host_page_runs_twice(tmp_path):
 @needs_pages
 def test_a_flock_in_use_is_not_replaced(tmp_path):
     """It keeps its port and its host page."""
-    with Flock(HERE, page=tmp_path / "page", round=ROUND_S) as first:
+    with publisher(tmp_path / "page") as first:
         with pytest.raises(FlockError, match="its own port"):
             Flock(first.address)
         with pytest.raises(PageError):

@@ -15,6 +15,7 @@ from flocktime.flock import Flock
 from flocktime.testing import ManualSource, SkewedSource
 from tests.processes.children import forked
 from tests.stamps import interval_with_true_time
+from tests.unit.flocks import publisher
 from tests.waiting import until
 
 ROUND_S = 0.02
@@ -139,8 +140,7 @@ def test_a_child_continues_on_the_page(tmp_path: Path) -> None:
 def test_a_host_has_one_member(tmp_path: Path) -> None:
     """A second member is refused with the process of the first. After the first one has left, another may publish."""
     page = tmp_path / "page"
-    # A member that is paused for five rounds loses the page, so the rounds of the first one are long.
-    with Flock("127.0.0.1:0", page=page, round=0.5):
+    with publisher(page):
         with pytest.raises(PageError, match=f"process {os.getpid()} already publishes time") as refused:
             Flock("127.0.0.1:0", page=page, round=ROUND_S)
         assert (refused.value.reason, refused.value.path) == ("taken", str(page))
