@@ -323,7 +323,9 @@ def test_the_recovery_after_redis_was_a_year_ahead(server, collect, stream):
     if stream == "events":
         command = source("limits/redis.md", "DEL events", ('redis-cli -u "$REDIS_URL"', ""))
         assert client.execute_command(*shlex.split(command)) == 2
-    (running if stream == "events" else switched).push({})
+    writer = running if stream == "events" else switched
+    writer.push({})
+    writer.flush(60)
     assert collect(query, stream=stream, name="paths").reach(1).asides == []
 
 
