@@ -14,7 +14,8 @@ from tests.waiting import until
 #: Only a failing test waits this long.
 PATIENCE_S = 30
 #: The lease outlasts each test, so a standby can take over only after a release, however busy the machine is.
-QUICK = {"LEASE_S": 3600, "SAVE_EVERY_S": 0.02, "POLL_S": 0.01, "RETRY_S": 0.02}
+#: An asyncio loop skips that release if its last save takes longer than ``GRACE_S``.
+QUICK = {"LEASE_S": 3600, "GRACE_S": PATIENCE_S, "SAVE_EVERY_S": 0.02, "POLL_S": 0.01, "RETRY_S": 0.02}
 #: A whole minute about an hour ago, in milliseconds.
 PAST = (int(time.time()) // 60 - 60) * 60_000
 CHECKPOINT = "flocktime:checkpoint:{events}:test"

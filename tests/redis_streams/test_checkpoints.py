@@ -24,6 +24,7 @@ from tests.redis_streams.collecting import (
     QUICK,
     RUNNING_COUNT,
     fill,
+    set_constants,
     slow_sink,
     wait_for_checkpoint,
 )
@@ -120,8 +121,10 @@ def test_both_sides_wait_while_their_server_is_a_replica(client, collect, caplog
     assert [pane.value["n"] for pane in collector.reach(2).panes] == [1, 2]
 
 
-def test_a_slow_sink_makes_lasting_progress(client, collect):
+def test_a_slow_sink_makes_lasting_progress(client, collect, monkeypatch):
     """The sink fails in the middle of one batch's output. Only unacknowledged and unsaved panes are repeated."""
+    # Otherwise, one slow save could postpone the next save beyond the last pane.
+    set_constants(monkeypatch.setattr, LONGEST_PAUSE_S=QUICK["SAVE_EVERY_S"])
     fill(client, 400, start=PAST, step=1000)
     states, store = set(), slow_sink(QUICK["SAVE_EVERY_S"])
     with closing(results(COUNT, client, "events", name="test", retention=None)) as panes:

@@ -13,7 +13,8 @@ import trustme
 
 import flocktime.stream as fs
 from flocktime import Clock
-from flocktime.stream.redis import Writer, _dropped, results_async
+from flocktime.stream.redis import Writer, _dropped, _lease, results_async
+from flocktime.stream.redis._scripts import CLAIM
 from tests.addresses import free_port
 from tests.distance import DelayingProxy
 from tests.processes.children import forked
@@ -247,11 +248,14 @@ def test_a_lost_server_costs_only_one_timeout(client, link, idle, monkeypatch):
 
 
 @pytest.mark.parametrize("condition", ["near", "distant", "busy", "busy and full", "no permission", "new password"])
-def test_an_idle_writer_keeps_a_healthy_connection(client, link, idle, monkeypatch, condition):
+def test_an_idle_writer_keeps_a_healthy_connection(server, link, idle, monkeypatch, condition):
     """The program's connection stays open, and receives no stray reply, even if the answer to ``PING`` is slow or an error."""
     set_constants(monkeypatch.setattr, SILENCE_S=0.1)
+    client = server.client
     client.execute_command("ACL", "SETUSER", "shop", "on", ">first", "~*", "+@all")
-    shared = connect(url_of(link), username="shop", password="first", **PATIENT)
+    # Redis answers the older connection first. In the proxy, a new connection can overtake a thread that stands still.
+    url = url_of(link) if condition == "distant" else server.url
+    shared = connect(url, username="shop", password="first", **PATIENT)
     connection_id = shared.client_id()
     if condition == "distant":
         link.rtt_s = 0.25
@@ -290,8 +294,15 @@ def test_a_patched_client_opens_no_connection(link, monkeypatch, caplog):
 
 
 @pytest.fixture
-def slow_link(server, client):
+def slow_link(server, client, monkeypatch):
     """The checkpoint of ``TEXTS`` has 0.5 MB, so it needs 5 s on this link."""
+    evaluate = _lease.evaluate
+
+    def claim_without_the_link(far, script, *arguments):
+        """A collector does not retry its first call, so that call must not depend on the short timeout."""
+        return evaluate(client if script == CLAIM else far, script, *arguments)
+
+    monkeypatch.setattr(_lease, "evaluate", claim_without_the_link)
     fill(client, 1, text="x" * 500_000)
     with DelayingProxy(server.port, upload_bytes_per_s=100_000) as proxy:
         yield proxy

@@ -10,6 +10,7 @@ import threading
 import pytest
 
 import flocktime.stream as fs
+from flocktime.stream._stopping import GRACE_S
 from tests.redis_streams.collecting import (
     CHECKPOINT,
     PATIENCE_S,
@@ -20,14 +21,16 @@ from tests.redis_streams.collecting import (
     wait_for_calls,
 )
 
-#: It saves only when it ends. Its arguments are the lease and the duration of the sink, in seconds.
+#: It saves only when it ends. Its arguments are the lease, the sink's duration and the grace after SIGTERM, in seconds.
 PROGRAM = """
 import os, sys, time
+from flocktime.stream import _stopping
 from flocktime.stream.redis import results
 from tests.redis_streams.collecting import RUNNING_COUNT, set_constants
 from tests.redis_streams.server import connect
 
 set_constants(setattr, LEASE_S=float(sys.argv[1]), SAVE_EVERY_S=3600, POLL_S=0.01)
+_stopping.GRACE_S = float(sys.argv[3])
 for pane in results(RUNNING_COUNT, connect(os.environ["REDIS_URL"]), "events", name="test", retention=0):
     print(pane.value["n"], flush=True)
     time.sleep(float(sys.argv[2]))
@@ -42,11 +45,11 @@ def counts(collector):
 def start_process(client, collect, python):
     """Starts a collector that resumes after two entries, and returns when it has delivered the count of the third."""
 
-    def start(lease_s=3600, sink_s=0):
+    def start(lease_s=3600, sink_s=0, grace_s=3600):
         fill(client, 2)
         collect(RUNNING_COUNT).reach(2).stop()
         fill(client, 1)
-        process = python("-c", PROGRAM, lease_s, sink_s, stdout=subprocess.PIPE)
+        process = python("-c", PROGRAM, lease_s, sink_s, grace_s, stdout=subprocess.PIPE)
         assert process.stdout.readline() == "3\n"
         return process
 
@@ -88,7 +91,7 @@ def test_sigterm_saves_and_hands_over(client, collect, start_process):
 
 def test_sigterm_ends_a_collector_whose_sink_hangs(start_process):
     """A blocked sink does not keep the process alive after SIGTERM."""
-    process = start_process(sink_s=3600)
+    process = start_process(sink_s=3600, grace_s=GRACE_S)
     process.terminate()
     assert process.wait(PATIENCE_S) == -signal.SIGTERM
 

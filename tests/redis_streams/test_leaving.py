@@ -164,7 +164,7 @@ def test_the_shutdown_of_asyncio_hands_over_if_warnings_are_errors(run, client):
 @pytest.mark.parametrize("is_async", [False, True])
 def test_a_new_loop_begins_with_the_unacknowledged_pane(server, client, monkeypatch, is_async):
     """No regular checkpoint is due in between."""
-    set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600, GRACE_S=PATIENCE_S)
+    set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)
     fill(client, 9, start=PAST, step=1000)
 
     async def take_async():
