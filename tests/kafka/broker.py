@@ -111,10 +111,11 @@ class Broker:
         return "\n".join((node.folder / "log").read_text() for node in self.nodes)
 
     def create(self, topic: str, partitions: int = 1, **settings: str) -> None:
-        """Make a topic. In the names of settings, ``_`` stands for a dot."""
+        """Make a topic, and wait until a broker knows it. In the names of settings, ``_`` stands for a dot."""
         config = {name.replace("_", "."): value for name, value in settings.items()}
         [done] = self.admin.create_topics([NewTopic(topic, partitions, len(self.nodes), config=config)]).values()
-        done.result()
+        done.result()  # This is the controller's reply. A broker applies the change a moment later.
+        until(lambda: topic in self.admin.list_topics(timeout=10).topics, self.log, pause_s=0.01)
 
     def leaders(self, topic: str) -> set[int]:
         """The numbers of the nodes that lead its partitions."""

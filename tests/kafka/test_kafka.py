@@ -261,6 +261,8 @@ def test_settings_of_the_topic(broker: Broker, settings: Settings, caplog: pytes
     assert found == ["retention.ms=87017000", "message.timestamp.type=LogAppendTime"]
     for setting in found:
         correct(setting)
+    # The broker applies changes in order, so it knows the corrections once it knows a later topic.
+    broker.create(f"{settings.topic}-later")
     assert check() == []
 
 

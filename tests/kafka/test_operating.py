@@ -141,7 +141,6 @@ def test_rejected_heartbeats_raise(broker):
         send_heartbeats(broker, "misspelt_heartbeats")
     topic = "rejected_heartbeats"
     broker.create(topic, 2, max_message_bytes="1")
-    until(lambda: topic in broker.admin.list_topics(timeout=10).topics)
     with pytest.raises(KafkaException, match="MSG_SIZE_TOO_LARGE"):
         send_heartbeats(broker, topic)
 
@@ -157,7 +156,6 @@ def test_unconfirmed_heartbeats_raise(broker):
 
     topic = "unconfirmed_heartbeats"
     broker.create(topic, 2)
-    until(lambda: topic in broker.admin.list_topics(timeout=10).topics)
     with pytest.raises(TimeoutError, match="heartbeats were not delivered"):
         send_heartbeats(broker, topic, StalledProducer)
 
