@@ -7,7 +7,6 @@ import io
 import json
 import os
 import signal
-import subprocess
 import sys
 from pathlib import Path
 
@@ -19,7 +18,7 @@ from flocktime.cli._shared.console import MissingExtra
 from flocktime.cli._shared.trace_options import reading_progress
 from tests.addresses import refusing_server
 from tests.backends import needs_compiled_backend
-from tests.interpreters import Python, environment, run_python
+from tests.interpreters import environment, run_python
 
 FLOCKTIME = ["-P", "-m", "flocktime"]
 
@@ -29,11 +28,11 @@ def test_a_closed_pipe(command: str) -> None:
     """A command whose reader has gone ends like one that SIGPIPE has killed, without a message."""
     if command.startswith(("replay", "sim")):
         pytest.importorskip("rich")
-    process = Python(*FLOCKTIME, *command.split(), stdout=subprocess.PIPE, stderr=subprocess.PIPE, env={})
-    assert process.stdout is not None
-    process.stdout.close()
-    _, stderr = process.communicate(timeout=60)
-    assert (process.returncode, stderr) == (128 + signal.SIGPIPE, b"")
+    reading, writing = os.pipe()
+    os.close(reading)  # If the command started first, it could write all its output before the reader has gone.
+    with os.fdopen(writing, "wb") as pipe:
+        done = run_python(*FLOCKTIME, *command.split(), stdout=pipe, env={}, check=False, text=False)
+    assert (done.returncode, done.stderr) == (128 + signal.SIGPIPE, b"")
 
 
 @pytest.mark.skipif(not Path("/dev/full").exists(), reason="this system has no device that is always full")
