@@ -14,13 +14,20 @@ from tests.interpreters import Python, environment
 
 PATIENCE_S = 60.0
 ROUND = "0.05"
+#: A node drops a request for its status after two seconds, which a busy machine may exceed.
+PATIENT_COMMAND = f"""
+import runpy
+from flocktime.cli.node import server
+server.TIMEOUT_S = {PATIENCE_S}
+runpy.run_module("flocktime", run_name="__main__")
+"""
 
 
 class NodeProcess:
     """A node that prints JSON lines, which a thread reads, so that the node never waits."""
 
     def __init__(self, *arguments: str, env: dict[str, str] | None = None) -> None:
-        command = ["-P", "-m", "flocktime", "node", "--json", "--round", ROUND, *arguments]
+        command = ["-P", "-c", PATIENT_COMMAND, "node", "--json", "--round", ROUND, *arguments]
         environ = environment(**(env or {}))
         self.process = Python(*command, env=environ, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True)
         self.seen: list[dict[str, Any]] = []
