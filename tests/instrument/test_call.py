@@ -17,7 +17,7 @@ from flocktime.integrations._instrument import patching
 from flocktime.integrations._shared.own_hosts import is_own_server
 from flocktime.integrations.headers import counters
 from tests.instrument.clients import CLIENTS
-from tests.instrument.programs import run
+from tests.instrument.programs import run, wait_for_notices
 
 
 def test_the_examples_run() -> None:
@@ -163,6 +163,7 @@ def test_a_failing_clock_fails_no_request(web_server, caplog) -> None:
     assert Flask("shop").test_client().get("/", headers=header).status_code == 404
     client = httpx.AsyncClient(transport=httpx.ASGITransport(FastAPI()))
     assert asyncio.run(client.get("http://shop/", headers=header)).status_code == 404
+    wait_for_notices()
     assert caplog.text.count("messages carry no timestamps") == 1
     instrument(Clock())
 
