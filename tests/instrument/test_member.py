@@ -20,6 +20,7 @@ from flocktime.flock._page_files import read_report, remove_report
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.campaigns.host_page.records import memory
+from tests.instrument.programs import member_address
 from tests.interpreters import Python, environment
 from tests.waiting import until
 
@@ -50,8 +51,7 @@ class Host:
         self.peers = [peer.address for peer in peers]
         for peer in peers:
             peer.set_peers(self.peers)
-        with Flock("127.0.0.1:0") as placeholder:
-            self.listen = placeholder.address
+        self.listen = member_address()
 
     def run(self, *arguments, **changes):
         values = {

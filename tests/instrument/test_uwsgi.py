@@ -15,6 +15,7 @@ from flocktime import Clock, Flock
 from flocktime.flock import new_key
 from flocktime.flock._page_files import read_report
 from flocktime.testing import SkewedSource
+from tests.instrument.programs import member_address
 from tests.instrument.uwsgi_server import Uwsgi
 from tests.waiting import until
 
@@ -57,8 +58,7 @@ def start_peers(stack):
     addresses = [peer.address for peer in peers]
     for peer in peers:
         peer.set_peers(addresses)
-    with Flock("127.0.0.1:0") as placeholder:
-        return {"FLOCKTIME_PEERS": ",".join(addresses), "FLOCKTIME_KEY": KEY, "FLOCKTIME_LISTEN": placeholder.address}
+    return {"FLOCKTIME_PEERS": ",".join(addresses), "FLOCKTIME_KEY": KEY, "FLOCKTIME_LISTEN": member_address()}
 
 
 def member(server):
