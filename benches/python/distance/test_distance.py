@@ -2,11 +2,12 @@
 
 import math
 import os
+from functools import partial
 
 import pytest
 from benches.python import at_rest
 from benches.python.distance import __main__ as command
-from benches.python.distance import servers
+from benches.python.distance import servers, subjects
 from benches.python.distance.subjects import RedisFollower, Row, Worker, wait_for_first_row
 from tests.campaigns.common.processes import HarnessError
 
@@ -14,8 +15,9 @@ needs_kafka = pytest.mark.skipif(not os.environ.get("KAFKA_JARS"), reason="Apach
 
 
 @pytest.mark.parametrize("part", ["writer", "redis", pytest.param("kafka", marks=needs_kafka)])
-def test_a_short_run_stores_every_row(part):
+def test_a_short_run_stores_every_row(part, monkeypatch):
     """Each load has its figure and its CPU time."""
+    monkeypatch.setattr(subjects, "Worker", partial(Worker, module="patient_worker"))
     table = command.distance(rtts="2", parts=part, loads="backlog,live", rows=100, seconds=2, limit=120)
     _, rate, cpu_per_row, missing_of_backlog, delay, cpu_per_second, missing_live = (
         each.value for each in table.figures
