@@ -36,7 +36,8 @@ def traffic(clocks: list[Clock], rng: Random) -> Iterator[Counter[str]]:
             sender, receiver = rng.sample(range(len(clocks)), 2)
             try:
                 sent = clocks[sender].now()
-                received = clocks[receiver].update(sent)
+                # A member that is paused during the step begins a second epoch, but clocks accept only one per minute by default.
+                received = clocks[receiver].update(sent, trusted=sent.epoch > 1)
             except ClockError as error:
                 counts[type(error).__name__] += 1
                 continue
