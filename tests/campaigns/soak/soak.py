@@ -11,7 +11,8 @@ from typing import TYPE_CHECKING
 
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import resident_bytes
-from tests.campaigns.soak.loads import Load, Tally, Worker, loads
+from tests.campaigns.soak.loads import Load, Tally, Worker, loads, short_lives
+from tests.waiting import until
 
 if TYPE_CHECKING:
     from collections.abc import Iterator, Sequence
@@ -42,6 +43,8 @@ def soak(*, seconds: float, seed: int) -> Table:
         for thread in threads:
             thread.start()
         samples = _sample(started, seconds, failures)
+        # On a busy machine, a short run can be over before the workers of every load have begun.
+        until(lambda: failures or all(map(_has_begun, running)))
         for load in running:
             load.buffer.close()
         for thread in threads:
@@ -73,6 +76,11 @@ def _work(load: Load, worker: Worker, failures: list[tuple[str, Exception]]) -> 
     except Exception as failure:
         failures.append((threading.current_thread().name, failure))
         load.buffer.close()  # otherwise other workers would wait without end
+
+
+def _has_begun(load: Load) -> bool:
+    """Whether a consumer has taken an event. The worker ``short_lives`` takes events only from its own buffers."""
+    return short_lives in load.workers or any(tally.taken for tally in load.tallies)
 
 
 def _sample(started: float, seconds: float, failures: Sequence[object]) -> list[float]:
