@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 from random import Random
+from typing import Any
 
 import pytest
 
@@ -75,8 +76,15 @@ def test_two_measurements_agree() -> None:
         cluster.start(*(MemberConfig(f"m{at}", offset_s=0.05 * at, ppm=20.0 * at, round=0.05) for at in range(4)))
         cluster.connect()
         cluster.ask_all("ready", timeout=30.0)
-        _, instant = cluster.wait_for(lambda one: one.max_skew_ns() < 100_000, 30)
-        offsets, answers = cluster.offsets_ns()
+
+        def measure_both() -> tuple[Instant, dict[str, float], dict[str, dict[str, Any]]] | None:
+            _, instant = cluster.wait_for(lambda one: one.max_skew_ns() < 100_000, 30)
+            offsets, answers = cluster.offsets_ns()
+            # The members keep correcting their clocks, so measurements that are more than a round apart may differ.
+            apart_ns = max(one["raw_ns"] for one in answers.values()) - instant.raw_ns
+            return (instant, offsets, answers) if apart_ns < 50_000_000 else None
+
+        instant, offsets, answers = until(measure_both)
     assert {one["state"] for one in answers.values()} == {"synchronised"}
     published_ns = instant.time_ns["m0"] - instant.time_ns["m3"]
     assert abs((offsets["m0"] - offsets["m3"]) - published_ns) < 20_000
