@@ -84,7 +84,7 @@ class DelayingProxy:
                     continue
                 client.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
                 self.connections += 1
-                self._links.append(_Link(self, client, server))
+                _Link(self, client, server)
 
 
 class _Link:
@@ -98,6 +98,7 @@ class _Link:
         #: The position of the unanswered round trip in ``uploads``, if there is one.
         self._round_trip = None
         self._threads = []
+        proxy._links.append(self)  # Do this before any data passes, so that ``drop_silently`` cannot miss the connection.
         for source, destination in (client, server), (server, client):
             in_flight = queue.SimpleQueue()
             self._threads += [_start(self._receive, source, in_flight), _start(self._send, destination, in_flight)]
