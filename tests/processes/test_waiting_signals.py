@@ -10,7 +10,7 @@ pytestmark = [pytest.mark.processes, pytest.mark.skipif(sys.platform == "win32",
 
 #: The main thread waits first, so it is woken first. Its signal handler then waits for the workers.
 HANDLER_WAITS = """
-import signal, sys, threading
+import _thread, signal, sys
 from contextlib import suppress
 from flocktime.events import BufferClosed
 from tests.buffers import Running, Watched
@@ -24,7 +24,7 @@ def shut_down():
     workers.extend(Running(work) for _ in range(3))
     buffer.wait_for_waiters(3)
     {change}
-    signal.raise_signal(signal.SIGTERM)
+    _thread.interrupt_main(signal.SIGTERM)  # Unlike raise_signal, it keeps the GIL.
 
 sys.setswitchinterval(1)  # The woken thread runs only after the signal has arrived.
 signal.signal(signal.SIGTERM, lambda *_: [worker.result() for worker in workers])
