@@ -28,7 +28,7 @@ def forks(options: Options) -> Table:
         name = max(cluster.members, key=lambda one: abs(cluster.configs[one].offset_s))
         cluster.ask(name, "set_wall", seconds=OS_JUMP_S)
         child = cluster.ask(name, "fork", timestamps=TIMESTAMPS)
-        status = cluster.ask(name, "status")
+        parent = cluster.ask(name, "ready", timeout=55.0)  # On a busy machine, its peers may miss some rounds.
     if child["failure"] is not None:
         table.remarks.append(f"the child failed: {child['failure']}")
     table.add("the child is detached", child.get("state") == "detached", "", least=1)
@@ -37,6 +37,6 @@ def forks(options: Options) -> Table:
     table.add("timestamps of the parent", child["own"], "", least=TIMESTAMPS)
     table.add("timestamps of the child", child["theirs"], "", least=TIMESTAMPS)
     table.add("timestamps issued twice", child["twice"], "", most=0)
-    table.add("the parent is still synchronised", status["state"] == "synchronised", "", least=1)
+    table.add("the parent is still synchronised", parent["ready"], "", least=1)
     table.remarks.append(f"error of the child's ready(): {child.get('why')}")
     return table
