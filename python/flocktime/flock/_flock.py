@@ -425,7 +425,8 @@ class Flock(Single):
         """Return the one-way latency of a message, corrected for the clock skew between sender and receiver.
 
         The error bound is at least half the shortest round-trip time to the sender, because a network path that is always slower
-        in one direction cannot be told apart from clock skew.
+        in one direction cannot be told apart from clock skew. The bound also relies on the measured rate of the sender's clock.
+        So it can be too small if one of the two members is paused in its first seconds, while that rate is still rough.
 
         Args:
             header: the message's header, which ``receive`` or ``accept_header`` has accepted.

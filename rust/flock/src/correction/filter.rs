@@ -135,7 +135,17 @@ impl PeerFilter {
     /// Estimates the offset of the peer's oscillator when this member's oscillator reads `now_ns`. Returns `None`
     /// without samples.
     pub fn estimate(&self, now_ns: u64) -> Option<Sample> {
-        let drift = self.rate.map_or(UNKNOWN_RATE, |rate| WANDER + 2.0 * rate.error);
+        self.extrapolate(now_ns, 2.0)
+    }
+
+    /// Like [`Self::estimate`], but the error also covers a rate that is far off, as one from a few samples can be.
+    pub(crate) fn cautious_estimate(&self, now_ns: u64) -> Option<Sample> {
+        self.extrapolate(now_ns, 10.0)
+    }
+
+    /// Extrapolates the best sample to `now_ns`. The result's error allows for this many standard errors of the rate.
+    fn extrapolate(&self, now_ns: u64, standard_errors: f64) -> Option<Sample> {
+        let drift = self.rate.map_or(UNKNOWN_RATE, |rate| WANDER + standard_errors * rate.error);
         let aged_error = |sample: &Sample| sample.error_ns + drift * now_ns.abs_diff(sample.at_ns) as f64;
         let chosen = self.best.iter().rev().min_by(|one, other| aged_error(one).total_cmp(&aged_error(other)))?;
         let since_ns = now_ns.wrapping_sub(chosen.at_ns) as i64 as f64;

@@ -310,6 +310,23 @@ fn messages_are_timed() {
     }
 }
 
+/// A rate from only a few exchanges can be far off. The error covers that, even if the sender has long been silent since.
+#[test]
+fn a_message_after_a_silence_is_timed_within_the_error() {
+    for seed in 0..200 {
+        let mut cluster = services(seed);
+        for _ in 0..8 {
+            call(&mut cluster, 0, 1, "server");
+            cluster.run(1.2);
+        }
+        cluster.run(60.0);
+        let text = header(&mut cluster, 0, "server");
+        accept(&mut cluster, 1, &text).unwrap();
+        let measured = cluster.members[1].machine.transit(&text).unwrap().unwrap();
+        assert!(measured.ns.abs() <= measured.error_ns, "seed {seed}: {measured:?}");
+    }
+}
+
 /// The sender's oscillator counts the delay. The error covers its rate, however well the offset is known.
 #[test]
 fn a_long_delay_is_timed_by_a_fast_oscillator() {
