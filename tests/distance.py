@@ -98,7 +98,8 @@ class _Link:
         #: The position of the unanswered round trip in ``uploads``, if there is one.
         self._round_trip = None
         self._threads = []
-        proxy._links.append(self)  # Do this before any data passes, so that ``drop_silently`` cannot miss the connection.
+        # Register before any data passes, so that ``drop_silently`` cannot miss the connection.
+        proxy._links.append(self)
         for source, destination in (client, server), (server, client):
             in_flight = queue.SimpleQueue()
             self._threads += [_start(self._receive, source, in_flight), _start(self._send, destination, in_flight)]
