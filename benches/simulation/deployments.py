@@ -15,7 +15,7 @@ from statistics import median
 
 from benches.common import command
 from tests.campaigns.common.figures import Table
-from tests.simulation.deployments import BOUND_MS, UNUSUAL_SHARE, USUAL_MS, Deployment
+from tests.flock.simulation.deployments import BOUND_MS, UNUSUAL_SHARE, USUAL_MS, Deployment
 
 
 def measure(count: int, first: int, nodes: int, view: int) -> Table:

@@ -14,7 +14,7 @@ from statistics import median
 
 from benches.common import command
 from tests.campaigns.common.figures import Table
-from tests.simulation.histories import History, run
+from tests.flock.simulation.histories import History, run
 
 
 def measure(count: int, first: int, containers: int) -> Table:

@@ -19,8 +19,8 @@ from flocktime.cli.status import ask
 from flocktime.flock import Flock, new_key
 from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import PATIENCE_S, ROUND, node
+from tests.flock.flocks import flocks, introduce, together
 from tests.interpreters import Python, environment, hangups, run_python
-from tests.unit.flocks import flocks, introduce, together
 from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, needs_compiled_backend]

@@ -20,8 +20,8 @@ import pytest
 from flocktime import Clock, NotReady
 from tests.backends import needs_compiled_backend
 from tests.cli.node_processes import PATIENCE_S, node
+from tests.flock.flocks import flocks
 from tests.interpreters import Python, run_python
-from tests.unit.flocks import flocks
 from tests.waiting import until
 
 pytestmark = [

@@ -12,7 +12,7 @@ from flocktime.cli.main import _parser, main
 from flocktime.cli.sim import command
 from flocktime.simulation import CATALOGUE
 from tests.backends import needs_compiled_backend
-from tests.simulation.worlds import AVERAGING, small
+from tests.flock.simulation.worlds import AVERAGING, small
 
 pytest.importorskip("rich")
 

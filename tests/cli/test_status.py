@@ -30,8 +30,8 @@ from flocktime.flock import Flock, ReferenceStatus
 from flocktime.flock._page_files import Report, write_report
 from tests.cli.status_server import server
 from tests.cli.statuses import FULL
+from tests.flock.flocks import TIMEOUT_S, flocks, status_with
 from tests.interpreters import Python, environment
-from tests.unit.flocks import TIMEOUT_S, flocks, status_with
 
 
 @pytest.fixture(autouse=True)

@@ -12,7 +12,7 @@ from flocktime.cli._shared.status_text import ppm, status_table, summary
 from flocktime.flock import Flock, new_key
 from flocktime.flock._problems import problems, span
 from tests.cli.statuses import ALONE, FULL, PEER
-from tests.unit.flocks import ROUND_S
+from tests.flock.flocks import ROUND_S
 from tests.waiting import until
 
 

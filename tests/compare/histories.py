@@ -10,7 +10,7 @@ from flocktime.stream import kafka, redis
 from flocktime.stream._table.transactions import Transactions
 from tests.compare.model import ZONE, Event, Rules
 from tests.compare.sources import Kafka, Redis
-from tests.stream.kafka_cluster import START_MS
+from tests.kafka_fake.cluster import START_MS
 
 #: How many of each unit a millisecond has.
 PER_MS = {"s": 0.001, "ms": 1, "us": 1000}

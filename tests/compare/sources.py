@@ -8,7 +8,7 @@ from types import SimpleNamespace
 from flocktime.stream.kafka import _reader
 from flocktime.stream.kafka._resuming import resumer as _resuming
 from flocktime.stream.redis import _scripts, _steps, results
-from tests.stream.kafka_cluster import START_MS, Cluster
+from tests.kafka_fake.cluster import START_MS, Cluster
 
 
 class Redis:

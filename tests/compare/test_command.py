@@ -8,7 +8,7 @@ import pytest
 import flocktime.stream as fs
 from tests.addresses import refusing_server
 from tests.compare.topic import MINUTES, at, counts
-from tests.stream.kafka_cluster import START_MS
+from tests.kafka_fake.cluster import START_MS
 
 only_sqlite = pytest.mark.parametrize("database", ["sqlite"], indirect=True)
 

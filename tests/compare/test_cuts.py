@@ -10,7 +10,7 @@ import flocktime.stream as fs
 from flocktime.cli.compare import lag
 from flocktime.cli.compare.snapshot import Snapshot
 from tests.compare.topic import at, counts
-from tests.stream.kafka_cluster import START_MS, item
+from tests.kafka_fake.cluster import START_MS, item
 
 SESSIONS = fs.Session(20)
 

@@ -7,7 +7,7 @@ from types import SimpleNamespace
 import flocktime.stream as fs
 from flocktime.cli.main import main
 from flocktime.stream.kafka import _reader
-from tests.stream.kafka_cluster import START_MS, Cluster
+from tests.kafka_fake.cluster import START_MS, Cluster
 
 MINUTES = fs.Tumbling(60)
 

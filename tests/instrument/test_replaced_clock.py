@@ -83,7 +83,7 @@ def test_merges_and_delayed_buffers_follow_the_flock() -> None:
     """The other hosts are an hour ahead of this host's OS clock, so by that clock, all their events would be ahead."""
     program = """
 from flocktime import Flock
-from tests.unit.flocks import ROUND_S, introduce, together
+from tests.flock.flocks import ROUND_S, introduce, together
 options = {"round": ROUND_S, "anchor": False, "until_ready": "raise"}
 here, *others = [Flock("127.0.0.1:0", source=source, **options) for source in (None, *map(SkewedSource, [3600] * 3))]
 introduce([here, *others])

@@ -12,10 +12,10 @@ from flocktime.flock import new_key
 from flocktime.testing import SkewedSource
 from tests.addresses import reserved_port, silent_peer
 from tests.backends import needs_compiled_backend
+from tests.flock.flocks import HOUR_S, KEY, ROUND_S, flocks, introduce, off_by, status_with
 from tests.integrations.alerting import DOWN, LONG_MINUTES, RULES, alerts, get, lasting, needs_promtool, parse, scrape
 from tests.interpreters import Python, environment, run_python
 from tests.repository import ROOT
-from tests.unit.flocks import HOUR_S, KEY, ROUND_S, flocks, introduce, off_by, status_with
 from tests.waiting import until
 
 pytestmark = [needs_compiled_backend, needs_promtool, pytest.mark.processes]

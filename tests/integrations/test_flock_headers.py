@@ -16,7 +16,7 @@ from flocktime import Clock, DriftError, FlockError, HeaderError, InvalidTimesta
 from flocktime.flock import Flock, new_key
 from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, counters, extract, inject
 from flocktime.testing import SkewedSource
-from tests.processes.children import forked
+from tests.children import forked
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator

@@ -22,9 +22,9 @@ from flocktime.integrations.logging import EventBufferHandler, TimestampHandler,
 from flocktime.integrations.logging._records import stamp
 from flocktime.testing import ManualSource
 from tests.buffers import TIMEOUT_S, Running, Watched, adds_up, events, is_ascending, together
+from tests.children import exit_statuses
 from tests.integrations.log_records import Kept
 from tests.interpreters import environment, run_python
-from tests.processes.children import exit_statuses
 
 needs_fork = pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")
 

@@ -15,9 +15,9 @@ import flocktime.stream as fs
 from flocktime import Timestamp
 from tests.docs.pages import source
 from tests.joins.recipes import GUIDE, matcher_code
+from tests.kafka_fake.cluster import START_MS, Cluster
 from tests.redis_streams.server import PROGRAM, Server
 from tests.repository import ROOT
-from tests.stream.kafka_cluster import START_MS, Cluster
 from tests.waiting import until
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]

@@ -9,9 +9,9 @@ from types import SimpleNamespace
 import flocktime.stream as fs
 from flocktime.stream import kafka, redis
 from flocktime.stream._table.store import Store
+from tests.kafka_fake.cluster import START_MS, Cluster, item
 from tests.ledger.events import PARTITIONS, Events, query
 from tests.ledger.judging import kept_in
-from tests.stream.kafka_cluster import START_MS, Cluster, item
 from tests.tables.fake_sources import Crash, Redis, simulate_time
 
 #: Faults after which each event must still have exactly its usual fate.

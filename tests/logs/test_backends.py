@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from flocktime import Timestamp
 from flocktime._logs.places import NO_KEY, START, UNKNOWN, Place, is_traceback, timestamps_in
-from tests.parity.backends import core, fallback
+from tests.parity import core, fallback
 from tests.reach import sometimes
 from tests.stamps import NOW_US
 

@@ -18,8 +18,8 @@ from flocktime.events import ForkedBuffer
 from flocktime.order import FeedFailed, Ordered, Watermark, in_order, merge
 from flocktime.testing import ManualSource, SkewedSource
 from tests.buffers import TIMEOUT_S, Running
+from tests.children import forked
 from tests.order.live_feed import Live
-from tests.processes.children import forked
 from tests.stamps import NOW_US, stamp
 
 Pairs = list[tuple[Timestamp, int]]

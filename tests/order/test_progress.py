@@ -22,8 +22,8 @@ from flocktime._process.deadline import Deadline
 from flocktime.order import CausalBuffer, InvalidVersionVector, NotApplied, Progress, VersionVector, _progress
 from flocktime.order import _progress as progress
 from tests.buffers import TIMEOUT_S, Running, together
+from tests.children import forked
 from tests.order.causal_messages import Counted, few_names, holds, small
-from tests.processes.children import forked
 
 
 @pytest.fixture(autouse=True)

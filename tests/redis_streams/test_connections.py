@@ -16,8 +16,8 @@ from flocktime import Clock
 from flocktime.stream.redis import Writer, _dropped, _lease, results_async
 from flocktime.stream.redis._scripts import CLAIM
 from tests.addresses import free_port
+from tests.children import forked
 from tests.distance import DelayingProxy
-from tests.processes.children import forked
 from tests.redis_streams.collecting import PATIENCE_S, calls, fill, set_constants
 from tests.redis_streams.server import Sentinel, connect
 from tests.waiting import until

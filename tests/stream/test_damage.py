@@ -7,8 +7,8 @@ import re
 import pytest
 
 import flocktime.stream as fs
-from tests.stream.kafka_cluster import START_MS, Cluster, item
-from tests.stream.kafka_collector import both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401  # fixtures
+from tests.kafka_fake.cluster import START_MS, Cluster, item
+from tests.kafka_fake.collector import both_sinks, cluster_fixture, collector_fixture, send  # noqa: F401  # fixtures
 
 DATED = fs.Stream(max_delay=2).window(fs.Tumbling(60)).agg(n=fs.count())
 DAYS = fs.Stream(time="at", unit="ms", max_delay=2).window(fs.Tumbling("day", zone="UTC")).agg(n=fs.count())

@@ -17,8 +17,8 @@ import flocktime.stream as fs
 from flocktime.stream.kafka import results
 from flocktime.stream.kafka._client.commits import OffsetMetadata
 from flocktime.stream.kafka._resuming.start import Start
+from tests.kafka_fake.messages import COUNTS, Message, assigned, messages, panes_of, partition, plan, reading, started
 from tests.reach import sometimes
-from tests.stream.kafka_messages import COUNTS, Message, assigned, messages, panes_of, partition, plan, reading, started
 from tests.stream.strategies import ALIGNED, EXAMPLES, Log, logs, queries
 
 FUTURE_MS = 10**12

@@ -16,8 +16,8 @@ import pytest
 import flocktime.stream as fs
 from flocktime import Clock, EventBuffer
 from flocktime.order import in_order
-from tests.stream.kafka_collector import STREAM as KAFKA
-from tests.stream.kafka_collector import cluster_fixture, collector_fixture  # noqa: F401
+from tests.kafka_fake.collector import STREAM as KAFKA
+from tests.kafka_fake.collector import cluster_fixture, collector_fixture  # noqa: F401
 from tests.stream.stored import in_databases
 
 BY = ("service", "route")

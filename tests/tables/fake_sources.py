@@ -12,7 +12,7 @@ from flocktime.stream.kafka._client.group import Group
 from flocktime.stream.kafka._reader import readers
 from flocktime.stream.redis import _collector, _following, _lease, _scripts
 from flocktime.stream.redis import results as redis_results
-from tests.stream import kafka_sessions as kafka
+from tests.kafka_fake import sessions as kafka
 
 
 def simulate_time(monkeypatch):

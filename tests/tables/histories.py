@@ -8,7 +8,7 @@ from random import Random
 import flocktime.stream as fs
 from flocktime import Timestamp
 from flocktime.stream.kafka._running.output import CommitPoint
-from tests.stream import kafka_sessions as kafka
+from tests.kafka_fake import sessions as kafka
 
 
 def is_wanted(record):

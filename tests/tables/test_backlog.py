@@ -10,7 +10,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka import _pace, _reader
-from tests.stream.kafka_cluster import START_MS, Cluster
+from tests.kafka_fake.cluster import START_MS, Cluster
 
 COUNTS = fs.Stream(time="at", unit="ms", max_delay=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())
 #: The most messages in a poll. The product's limit would make these tests slow.

@@ -1,7 +1,7 @@
 """A loop with ``write`` crashes at each point, and displaced owners keep writing."""
 
 import flocktime.stream as fs
-from tests.stream import kafka_sessions as kafka
+from tests.kafka_fake import sessions as kafka
 from tests.tables.histories import random_histories, stored_rows
 
 

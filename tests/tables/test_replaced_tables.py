@@ -8,7 +8,7 @@ import flocktime.stream as fs
 from flocktime.stream._table.progress import StoredCheckpoint
 from flocktime.stream._table.statements import PRIMARY_KEY, columns
 from flocktime.stream._table.transactions import Outdated
-from tests.stream.kafka_collector import MINUTES, cluster_fixture, send  # noqa: F401
+from tests.kafka_fake.collector import MINUTES, cluster_fixture, send  # noqa: F401
 from tests.tables.claiming import claimed
 from tests.tables.storage import pane
 

@@ -13,7 +13,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream._table import transactions
 from flocktime.stream.kafka import _reader
-from tests.stream.kafka_cluster import START_MS, Cluster
+from tests.kafka_fake.cluster import START_MS, Cluster
 from tests.tables.claiming import transactions_on
 from tests.tables.watching import WAITING_FOR_US
 from tests.waiting import until

@@ -13,7 +13,7 @@ from flocktime.cli._shared.tcp import Address
 from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
 from tests.backends import needs_compiled_backend
-from tests.unit.flocks import TIMEOUT_S, flocks, introduce, together
+from tests.flock.flocks import TIMEOUT_S, flocks, introduce, together
 from tests.waiting import until
 from tests.web.pages import MARKUP, PALE, opened
 

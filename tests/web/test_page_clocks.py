@@ -18,7 +18,7 @@ from flocktime.cli.node.server import StatusServer
 from flocktime.flock import Flock
 from flocktime.testing import SkewedSource
 from tests.backends import needs_compiled_backend
-from tests.unit.flocks import HOUR_S, ROUND_S, TIMEOUT_S, flocks, introduce, together
+from tests.flock.flocks import HOUR_S, ROUND_S, TIMEOUT_S, flocks, introduce, together
 from tests.waiting import until
 from tests.web.pages import opened
 from tests.web.verdicts import GOOD, RUNBOOK, TOGETHER, verdict

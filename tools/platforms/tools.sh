@@ -79,8 +79,8 @@ install_wheel() {
 # The unit and property tests, a flock of four, and the demo. try_python NAME PYTHON PYTEST_ARGUMENT...
 try_python() {
   say "$1: unit and property tests, and a flock of four"
-  "$2" -P -m pytest --color=no --numprocesses 2 --dist loadfile tests/unit tests/property tests/cli/test_platforms.py \
-    tests/processes/test_clock_shutdown.py --ignore tests/unit/test_docstrings.py "${@:3}" | tee "$work/$1.log"
+  "$2" -P -m pytest --color=no --numprocesses 2 --dist loadfile tests/{clock,flock,buffer,package}/test_*.py tests/cli/test_platforms.py \
+    tests/clock/processes/test_clock_shutdown.py --ignore tests/package/test_docstrings.py "${@:3}" | tee "$work/$1.log"
   # Wine exits with 0 if a program crashes, so the summary must show the result.
   report "$1" "$(grep --text -E '^=+ [0-9]+ passed' "$work/$1.log")"
   report "$1" "$(python tools/platforms/flock.py "$2" "$2" "$2" "$2")"

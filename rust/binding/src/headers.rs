@@ -2,7 +2,7 @@
 //!
 //! Each fast path mirrors a function of `flocktime.integrations._shared.carriers`, which is the reference implementation. If a
 //! fast path cannot handle its input, it changes nothing and returns `None`, and the caller falls back to the Python function.
-//! `tests/parity/test_headers.py` compares the two implementations on random headers.
+//! `tests/package/test_parity_headers.py` compares the two implementations on random headers.
 //!
 //! The rest of `extract` stays in Python. Moving it here would duplicate its rules, and save a negligible share of a request's time.
 

@@ -13,7 +13,7 @@ import flocktime.stream.redis
 from flocktime.stream._engine.asides import log_some
 from flocktime.stream.redis import _collector, _scripts
 from tests.fuzz.targets._queries import START_MS
-from tests.stream.kafka_cluster import Cluster, item
+from tests.kafka_fake.cluster import Cluster, item
 
 _collector.POLL_S = 0.0
 _FOLDER = TemporaryDirectory()

@@ -110,7 +110,7 @@ fn a_peer_that_returns_is_found_again() {
     assert!(spread < 1_000_000, "the skew is {spread} ns");
 }
 
-/// Peers that cannot be reached do not affect the others. `tests/processes/test_refused_datagrams.py` adds errors of `send`.
+/// Peers that cannot be reached do not affect the others. `tests/flock/processes/test_refused_datagrams.py` adds errors of `send`.
 #[test]
 fn a_closed_port_does_no_harm() {
     let closed = stranger().local_addr().expect("an address");

@@ -1,0 +1,1 @@
+"""The clock: timestamps, their rules, time sources, intervals and host pages."""

@@ -1,0 +1,1 @@
+"""Stream windows on a fake Kafka cluster, which needs no broker and simulates time."""

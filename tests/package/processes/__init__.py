@@ -1,0 +1,3 @@
+"""Tests with several processes or threads."""
+
+# pytest: slow

@@ -1,0 +1,1 @@
+"""The repository's own rules and tools."""
