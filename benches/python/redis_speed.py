@@ -33,7 +33,7 @@ from tests.redis_streams.server import Server
 import flocktime.stream as fs
 from flocktime import Clock, Timestamp
 from flocktime.stream.redis import Writer, results
-from flocktime.stream.redis._sink import CallerSink
+from flocktime.stream.redis._collecting.sink import CallerSink
 
 EVENTS = fs.Stream(time="flocktime", max_delay=1)
 P95 = EVENTS.window(fs.Tumbling(10), by="path").agg(n=fs.count(), p95=fs.quantile("ms", 0.95))

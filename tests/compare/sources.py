@@ -7,7 +7,8 @@ from types import SimpleNamespace
 
 from flocktime.stream.kafka import _reader
 from flocktime.stream.kafka._resuming import resumer as _resuming
-from flocktime.stream.redis import _scripts, _steps, results
+from flocktime.stream.redis import _scripts, results
+from flocktime.stream.redis._collecting import steps
 from tests.kafka_fake.cluster import START_MS, Cluster
 
 
@@ -23,7 +24,7 @@ class Redis:
         self._history = history
         self._seconds = 0.0
         self.empty()
-        monkeypatch.setattr(_steps, "time", SimpleNamespace(sleep=self._sleep))
+        monkeypatch.setattr(steps, "time", SimpleNamespace(sleep=self._sleep))
         for name, module in list(sys.modules.items()):
             if name.startswith(("flocktime.stream.redis.", "flocktime.stream._table.")) and "monotonic" in vars(module):
                 monkeypatch.setattr(module, "monotonic", lambda: self._seconds)

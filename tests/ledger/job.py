@@ -9,6 +9,7 @@ from pathlib import Path
 from unittest.mock import patch
 
 import flocktime.stream as fs
+from flocktime.stream.redis import Checkpoints, Lease
 from tests.ledger.events import query
 
 QUERY = query(fs.Tumbling(5), early=fs.Count(2))
@@ -37,10 +38,10 @@ def collect(database, source, journal):
 
 
 if __name__ == "__main__":
-    # Shorter times let a short test contain several takeovers and checkpoints.
+    # Shorter times let a short test contain several takeovers and checkpoints. The modules can differ between the versions.
     with (
-        patch("flocktime.stream.redis._lease.LEASE_S", 2.0),
-        patch("flocktime.stream.redis._checkpoints.SAVE_EVERY_S", 0.7),
+        patch(f"{Lease.__module__}.LEASE_S", 2.0),
+        patch(f"{Checkpoints.__module__}.SAVE_EVERY_S", 0.7),
         patch("flocktime.stream._table.progress.HEARTBEAT_S", 0.3),
     ):
         collect(**json.loads(sys.argv[1]))

@@ -58,7 +58,7 @@ EXTRAS = {
     "flocktime.stream.kafka._client.sample": {"confluent_kafka"},
     "flocktime.stream.kafka._client.topic": {"confluent_kafka"},
     "flocktime.stream.redis._client": {"redis"},
-    "flocktime.stream.redis._dropped": {"redis"},
+    "flocktime.stream.redis._writing.dropped": {"redis"},
     "flocktime.testing.plugin": {"pytest"},
     "flocktime.testing.strategies": {"hypothesis"},
 }

@@ -8,7 +8,7 @@ from contextlib import ExitStack, suppress
 
 import pytest
 
-from flocktime.stream.redis import _sender
+from flocktime.stream.redis._writing import sender
 from tests.interpreters import Python, environment
 from tests.redis_streams.collecting import PATIENCE_S, QUICK, Collector, set_constants
 from tests.redis_streams.server import PROGRAM, Proxy, Server
@@ -19,12 +19,12 @@ from tests.tables.storage import database  # noqa: F401  # a fixture
 def start_server():
     if PROGRAM is None:
         pytest.skip("redis-server is not installed")
-    earlier = _sender._senders.copy()
+    earlier = sender._senders.copy()
     with ExitStack() as servers:
         yield lambda *options: servers.enter_context(Server(*options))
         # A writer that has not yet read its last reply would retry, and log warnings, during all later tests.
-        for sender in _sender._senders.copy() - earlier:
-            sender.flush(PATIENCE_S)
+        for each in sender._senders.copy() - earlier:
+            each.flush(PATIENCE_S)
 
 
 @pytest.fixture

@@ -27,7 +27,7 @@ def source_fixture(client, monkeypatch):
         stop.clear()
         return results(query, client, "events", name=name, retention=retention, stop=stop, **options)
 
-    monkeypatch.setattr("flocktime.stream.redis._steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
+    monkeypatch.setattr("flocktime.stream.redis._collecting.steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
     monkeypatch.setattr(transactions, "RETRY_S", 0.01)
     set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)
     return create

@@ -13,8 +13,9 @@ import flocktime.stream as fs
 from flocktime.stream._table import asides, progress
 from flocktime.stream._table.postgresql import PostgreSQL
 from flocktime.stream._table.transactions import Transactions
-from flocktime.stream.redis import RecordsDeleted, _following, results_async
-from flocktime.stream.redis._lease import Lease
+from flocktime.stream.redis import RecordsDeleted, results_async
+from flocktime.stream.redis._collecting import following
+from flocktime.stream.redis._collecting.lease import Lease
 from tests.redis_streams.collecting import CHECKPOINT, fill
 from tests.redis_streams.following import FUTURE, follow_fixture, only_postgresql, only_sqlite, source_fixture  # noqa: F401
 from tests.tables.operating import migrate
@@ -52,7 +53,7 @@ def follow_until_killed(follow, monkeypatch):
     def run(query=CENTS):
         with monkeypatch.context() as patch, suppress(Killed):
             patch.setattr(progress, "HEARTBEAT_S", 0)
-            patch.setattr(_following.TableSink, "save", die)
+            patch.setattr(following.TableSink, "save", die)
             follow(query=query)
 
     return run

@@ -5,8 +5,8 @@ import re
 import pytest
 
 from flocktime.stream._table.progress import ProgressDetails
-from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, StreamPosition
-from flocktime.stream.redis._choice import Choice, Facts, choose
+from flocktime.stream.redis._collecting.checkpoints import NOT_FOLLOWED, StreamPosition
+from flocktime.stream.redis._collecting.choice import Choice, Facts, choose
 from tests.repository import ROOT
 
 

@@ -87,9 +87,10 @@ def test_the_longest_retention_applies_in_a_cluster(nodes, collect):
 JOB = """
 import sys, redis
 from flocktime import Clock
-from flocktime.stream.redis import Writer, _sender
+from flocktime.stream.redis import Writer
+from flocktime.stream.redis._writing import sender
 
-_sender.EXIT_S = 3600
+sender.EXIT_S = 3600
 client = redis.RedisCluster("127.0.0.1", int(sys.argv[1]), socket_timeout=10)
 client.get("settings")
 print("connected", flush=True)

@@ -13,8 +13,10 @@ import trustme
 
 import flocktime.stream as fs
 from flocktime import Clock
-from flocktime.stream.redis import Writer, _dropped, _lease, results_async
+from flocktime.stream.redis import Writer, results_async
+from flocktime.stream.redis._collecting import lease
 from flocktime.stream.redis._scripts import CLAIM
+from flocktime.stream.redis._writing import dropped
 from tests.addresses import free_port
 from tests.children import forked
 from tests.distance import DelayingProxy
@@ -109,7 +111,7 @@ def test_a_dropped_connection_does_not_block_the_check_for_lost_batches(client, 
             is_dropped.set()
         return True
 
-    monkeypatch.setattr("flocktime.stream.redis._sender.allows_idle_calls", drop_before_the_next_check)
+    monkeypatch.setattr("flocktime.stream.redis._writing.sender.allows_idle_calls", drop_before_the_next_check)
     assert is_dropped.wait(PATIENCE_S)
     until(lambda: link.connections > 1)
     deliver(writer)
@@ -179,7 +181,7 @@ def test_only_the_call_itself_connects(server, client, monkeypatch, kind, state)
     else:
         shared.connection_pool.disconnect()
     before = accepted_connections(client)
-    _dropped.close_if_dropped(shared, "events")
+    dropped.close_if_dropped(shared, "events")
     assert accepted_connections(client) == before
 
 
@@ -188,13 +190,13 @@ def test_only_the_call_itself_connects_after_a_fork(server, client, tmp_path):
     shared = connect(server.url, **PATIENT)
     shared.client_id()
     before = accepted_connections(client)
-    forked([lambda: _dropped.close_if_dropped(shared, "events")], tmp_path)
+    forked([lambda: dropped.close_if_dropped(shared, "events")], tmp_path)
     assert accepted_connections(client) == before
 
 
 def test_a_failing_test_does_not_delay_the_event(server, client, idle, monkeypatch, caplog):
     """A program's own kind of pool can lack the undocumented attributes of redis-py."""
-    monkeypatch.setattr(_dropped, "_lends_without_connecting", MagicMock(side_effect=AttributeError))
+    monkeypatch.setattr(dropped, "_lends_without_connecting", MagicMock(side_effect=AttributeError))
     deliver(Writer(connect(server.url), "events", clock=Clock()))
     assert (client.xlen("events"), caplog.messages) == (1, [])
 
@@ -202,10 +204,11 @@ def test_a_failing_test_does_not_delay_the_event(server, client, idle, monkeypat
 DISTANT_JOB = """
 import sys, redis
 from flocktime import Clock
-from flocktime.stream.redis import Writer, _dropped, _sender
+from flocktime.stream.redis import Writer
+from flocktime.stream.redis._writing import dropped, sender
 
-_dropped.SILENCE_S = 0.02
-_sender.EXIT_S = 3600
+dropped.SILENCE_S = 0.02
+sender.EXIT_S = 3600
 client = redis.Redis.from_url(sys.argv[1], ssl_ca_certs=sys.argv[2], client_name="job", socket_timeout=3600)
 client.get("settings")
 print("connected", flush=True)
@@ -240,8 +243,8 @@ def test_a_lost_server_costs_only_one_timeout(client, link, idle, monkeypatch):
         waited_s.append(PATIENT["socket_timeout"])
         return False
 
-    monkeypatch.setattr(_dropped, "_answers_new_connection", time_out)
-    monkeypatch.setattr(_dropped, "monotonic", lambda: sum(waited_s))
+    monkeypatch.setattr(dropped, "_answers_new_connection", time_out)
+    monkeypatch.setattr(dropped, "monotonic", lambda: sum(waited_s))
     deliver_around_a_drop(connect(url_of(link), **PATIENT), link)
     assert waited_s
     assert client.xlen("events") == 2
@@ -296,13 +299,13 @@ def test_a_patched_client_opens_no_connection(link, monkeypatch, caplog):
 @pytest.fixture
 def slow_link(server, client, monkeypatch):
     """The checkpoint of ``TEXTS`` has 0.5 MB, so it needs 5 s on this link."""
-    evaluate = _lease.evaluate
+    evaluate = lease.evaluate
 
     def claim_without_the_link(far, script, *arguments):
         """A collector does not retry its first call, so that call must not depend on the short timeout."""
         return evaluate(client if script == CLAIM else far, script, *arguments)
 
-    monkeypatch.setattr(_lease, "evaluate", claim_without_the_link)
+    monkeypatch.setattr(lease, "evaluate", claim_without_the_link)
     fill(client, 1, text="x" * 500_000)
     with DelayingProxy(server.port, upload_bytes_per_s=100_000) as proxy:
         yield proxy

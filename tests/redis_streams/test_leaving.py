@@ -90,11 +90,11 @@ import atexit
 
 @atexit.register
 def finish():
-    _lease.monotonic = lambda: float("inf")  # Each pane checks the lease.
+    lease.monotonic = lambda: float("inf")  # Each pane checks the lease.
     print([next(source).start.second for _ in range(3)])
     {ending}
 
-from flocktime.stream.redis import _lease
+from flocktime.stream.redis._collecting import lease
 """
     process = python("-c", f"{handler}{PROGRAM}take({taken})", stdout=subprocess.PIPE, stderr=subprocess.PIPE)
     assert process.communicate(timeout=PATIENCE_S) == (f"{[taken, taken + 1, taken + 2]}\n", "")

@@ -9,7 +9,8 @@ import pytest
 
 from flocktime import Clock
 from flocktime.integrations.asgi import FlocktimeMiddleware
-from flocktime.stream.redis import Writer, _sender
+from flocktime.stream.redis import Writer
+from flocktime.stream.redis._writing import sender
 from tests.redis_streams.collecting import PATIENCE_S, stored_events
 from tests.redis_streams.server import connect
 
@@ -20,11 +21,11 @@ LOSS = "the application is stopping, so events may be lost"
 def _own_senders(monkeypatch):
     """Hide the writers of other tests, and close the buffers of this test's writers."""
     senders = set()
-    monkeypatch.setattr(_sender, "_senders", senders)
-    monkeypatch.setattr(_sender, "EXIT_S", PATIENCE_S)
+    monkeypatch.setattr(sender, "_senders", senders)
+    monkeypatch.setattr(sender, "EXIT_S", PATIENCE_S)
     yield
-    for sender in senders.copy():
-        sender.buffer.close()
+    for each in senders.copy():
+        each.buffer.close()
 
 
 def application(shut_down=lambda: None, reply="lifespan.shutdown.complete"):
@@ -54,7 +55,7 @@ async def run_lifespan(app, on_reply=lambda _: None):
 @pytest.mark.parametrize("reply", ["lifespan.shutdown.complete", "lifespan.shutdown.failed"])
 def test_the_events_are_stored_before_the_reply(client, monkeypatch, reply):
     """The server ends the process as soon as it has the reply. An event of the shutdown code counts too."""
-    monkeypatch.setattr(_sender, "LINGER_S", 3600)
+    monkeypatch.setattr(sender, "LINGER_S", 3600)
     writer = Writer(client, "events", clock=Clock())
     stored = {}
     app = application(lambda: writer.push({}), reply)
@@ -65,7 +66,7 @@ def test_the_events_are_stored_before_the_reply(client, monkeypatch, reply):
 @pytest.mark.parametrize("is_failing", [False, True])
 def test_a_shutdown_without_a_reply_stores_the_events(client, monkeypatch, is_failing):
     """The application returns or raises instead, and its exception reaches the server."""
-    monkeypatch.setattr(_sender, "LINGER_S", 3600)
+    monkeypatch.setattr(sender, "LINGER_S", 3600)
     writer = Writer(client, "events", clock=Clock())
 
     def shut_down():
@@ -94,7 +95,7 @@ def test_the_event_loop_runs_during_the_wait(server, caplog):
 
 def test_lifespans_wait_once_for_each_outage(server, monkeypatch, caplog):
     """Each wait ends with an error in the log. A new writer for the same stream does not wait for the same outage again."""
-    monkeypatch.setattr(_sender, "EXIT_S", 0.05)
+    monkeypatch.setattr(sender, "EXIT_S", 0.05)
     writers = []
     for outages in 1, 2:
         server.client.client_pause(3_600_000, all=False)
@@ -111,14 +112,14 @@ def test_lifespans_wait_once_for_each_outage(server, monkeypatch, caplog):
 
 def test_an_outage_does_not_affect_another_server(server, start_server, monkeypatch):
     """A lifespan has given up on one server. The next lifespan still waits for the other server."""
-    monkeypatch.setattr(_sender, "EXIT_S", 0.05)
+    monkeypatch.setattr(sender, "EXIT_S", 0.05)
     server.client.client_pause(3_600_000, all=False)
     stuck = Writer(connect(server.url, socket_timeout=3600), "events", clock=Clock())
     stuck.push({})
     asyncio.run(run_lifespan(application()))
 
-    monkeypatch.setattr(_sender, "EXIT_S", PATIENCE_S)
-    monkeypatch.setattr(_sender, "LINGER_S", 3600)
+    monkeypatch.setattr(sender, "EXIT_S", PATIENCE_S)
+    monkeypatch.setattr(sender, "LINGER_S", 3600)
     healthy = start_server().client
     writer = Writer(healthy, "events", clock=Clock())
     asyncio.run(run_lifespan(application(lambda: writer.push({}))))
@@ -129,7 +130,7 @@ def test_an_outage_does_not_affect_another_server(server, start_server, monkeypa
 
 def test_an_application_without_a_lifespan_starts_at_once(server, monkeypatch, caplog):
     """Its exception reaches the server, and nothing waits for Redis."""
-    monkeypatch.setattr(_sender, "EXIT_S", 0.05)
+    monkeypatch.setattr(sender, "EXIT_S", 0.05)
     server.client.client_pause(3_600_000, all=False)
     writer = Writer(connect(server.url, socket_timeout=3600), "events", clock=Clock())
     writer.push({})

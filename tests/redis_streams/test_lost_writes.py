@@ -11,8 +11,9 @@ import pytest
 import redis
 
 from flocktime import Clock
-from flocktime.stream.redis import Writer, _chain, _sender
-from flocktime.stream.redis._chain import Chain
+from flocktime.stream.redis import Writer
+from flocktime.stream.redis._writing import sender
+from flocktime.stream.redis._writing.chain import Chain
 from tests.redis_streams.collecting import PATIENCE_S, backup, restore, stored_events
 from tests.redis_streams.server import connect
 from tests.waiting import until
@@ -105,8 +106,8 @@ def test_random_histories(client, rng, campaign, caplog, resend, is_copied):
 )
 def test_an_idle_writer_reports_the_exact_loss(client, caplog, monkeypatch, resend, keep_bytes, survivors, message):
     """It needs no further push to notice, and sends again only what fits into its limit."""
-    monkeypatch.setattr(_sender, "CHECK_S", 0.01)
-    monkeypatch.setattr(_chain, "KEEP_BYTES", keep_bytes)
+    monkeypatch.setattr(sender, "CHECK_S", 0.01)
+    monkeypatch.setattr("flocktime.stream.redis._writing.chain.KEEP_BYTES", keep_bytes)
     writer, backups = Writer(client, "events", clock=Clock(), resend=resend), []
     for n in range(4):
         writer.push({"n": n})
@@ -138,7 +139,7 @@ class OldBlockingPool(redis.BlockingConnectionPool):
 )
 def test_an_idle_writer_follows_a_failover(client, proxy, start_server, caplog, monkeypatch, *, create_client):
     """Its connection still leads to the former primary. The writer reconnects, and logs the loss but no failed check."""
-    monkeypatch.setattr(_sender, "CHECK_S", 0.01)
+    monkeypatch.setattr(sender, "CHECK_S", 0.01)
     writer = Writer(create_client(proxy.url), "events", clock=Clock())
     writer.push({"n": 1})
     writer.flush(PATIENCE_S)
@@ -155,11 +156,11 @@ def test_an_idle_writer_follows_a_failover(client, proxy, start_server, caplog, 
 @pytest.mark.parametrize(("idle_s", "losses"), [(1, [1]), (86_400, [])])
 def test_a_missing_key_repeats_nothing(client, caplog, monkeypatch, idle_s, losses):
     """The key may only have been evicted. If it was due to expire, nothing is logged."""
-    monkeypatch.setattr(_chain, "monotonic", lambda: 0)
+    monkeypatch.setattr("flocktime.stream.redis._writing.chain.monotonic", lambda: 0)
     chain = Chain(client, "events", resend=True)
     chain.append(["timestamp 1"])
     client.delete(chain.key)
-    monkeypatch.setattr(_chain, "monotonic", lambda: idle_s)
+    monkeypatch.setattr("flocktime.stream.redis._writing.chain.monotonic", lambda: idle_s)
     chain.append(["timestamp 2"])
     assert (stored_events(client), reported_losses(caplog)) == ([1, 2], losses)
 

@@ -47,7 +47,7 @@ MONTHLY = (
 def follow(client, monkeypatch):
     """Follows the stream to its end."""
     stop = threading.Event()
-    monkeypatch.setattr("flocktime.stream.redis._steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
+    monkeypatch.setattr("flocktime.stream.redis._collecting.steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
 
     def run(url, query=MINUTES, table="results", **options):
         stop.clear()

@@ -8,7 +8,7 @@ import pytest
 
 import flocktime.stream as fs
 from flocktime import Timestamp
-from flocktime.stream.redis._replay import Replay
+from flocktime.stream.redis._collecting.replay import Replay
 from tests.redis_streams.collecting import PAST, wait_for_checkpoint
 from tests.redis_streams.server import connect
 

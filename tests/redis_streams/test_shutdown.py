@@ -170,9 +170,9 @@ os.wait()
 """
 
 DAEMON = """
-from flocktime.stream.redis import _sender
+from flocktime.stream.redis._writing import sender
 
-_sender.FORK_S = 30  # A busy machine must not look like an outage.
+sender.FORK_S = 30  # A busy machine must not look like an outage.
 work("parent", 0)
 if os.fork():
     os._exit(0)

@@ -11,8 +11,9 @@ import flocktime.stream as fs
 from flocktime.stream._table import pending, progress, transactions
 from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream._table.statements import UPSERT_IF_CHANGED
-from flocktime.stream.redis import _checkpoints, _collector, _following, _lease, results
-from flocktime.stream.redis._renewal import Renewal
+from flocktime.stream.redis import results
+from flocktime.stream.redis._collecting import checkpoints, collector, following, lease
+from flocktime.stream.redis._collecting.renewal import Renewal
 from flocktime.stream.redis._scripts import RENEW, SAVE
 from tests.redis_streams.collecting import CHECKPOINT, PAST, RUNNING_COUNT, fill, set_constants
 from tests.waiting import LIMIT_S, until
@@ -32,8 +33,8 @@ def follow(client, database, monkeypatch):
     set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)  # A checkpoint would split the transaction.
     monkeypatch.setattr(pending, "ROWS_PER_STATEMENT", 1)
     monkeypatch.setattr(transactions, "RETRY_S", 0)
-    monkeypatch.setattr("flocktime.stream.redis._steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
-    for module in progress, transactions, _lease:
+    monkeypatch.setattr("flocktime.stream.redis._collecting.steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
+    for module in progress, transactions, lease:
         monkeypatch.setattr(module, "monotonic", lambda: clock.now)
     for key in range(KEYS):
         fill(client, 1, start=PAST, key=key)
@@ -155,7 +156,7 @@ def test_checkpoints_are_at_most_four_minutes_apart(client, database, monkeypatc
     """That holds for a large state, and after a save that a starved machine has made slow."""
     clock = SimpleNamespace(now=0)
     saves = []
-    execute_command, save_state = client.execute_command, _checkpoints.runs.save
+    execute_command, save_state = client.execute_command, checkpoints.runs.save
 
     def slow_save(*arguments, **options):
         clock.now += save_s
@@ -170,12 +171,12 @@ def test_checkpoints_are_at_most_four_minutes_apart(client, database, monkeypatc
         clock.now += 10
         fill(client, 1)
 
-    for module in _checkpoints, _collector, _following:
+    for module in checkpoints, collector, following:
         monkeypatch.setattr(module, "monotonic", lambda: clock.now)
-    monkeypatch.setattr(_following, "STATE_BYTES_PER_S", 1)
-    monkeypatch.setattr(_checkpoints.runs, "save", slow_save)
+    monkeypatch.setattr(following, "STATE_BYTES_PER_S", 1)
+    monkeypatch.setattr(checkpoints.runs, "save", slow_save)
     monkeypatch.setattr(client, "execute_command", note_saves)
-    monkeypatch.setattr("flocktime.stream.redis._steps.time", SimpleNamespace(sleep=pause))
+    monkeypatch.setattr("flocktime.stream.redis._collecting.steps.time", SimpleNamespace(sleep=pause))
     stop = SimpleNamespace(is_set=lambda: len(saves) >= 2)
     with fs.Table(database.url, "results") as table:
         table.follow(results(RUNNING_COUNT, client, "events", name="test", retention=None, stop=stop))

@@ -20,10 +20,11 @@ GUIDE_OPTIONS = '--master --hook-master-start "unix_signal:15 gracefully_kill_th
 SERVICE = """
 import os
 from flocktime import Clock
-from flocktime.stream.redis import Writer, _sender
+from flocktime.stream.redis import Writer
+from flocktime.stream.redis._writing import sender
 from tests.redis_streams.server import connect
 
-_sender.LINGER_S = 3600  # An event stays in the buffer until something waits for it.
+sender.LINGER_S = 3600  # An event stays in the buffer until something waits for it.
 events = Writer(connect(os.environ["REDIS_URL"]), "events", clock=Clock())
 
 def record(step):
@@ -48,7 +49,7 @@ def application(environ, start_response):
     yield b"ok"
     time.sleep(0.3)  # The signal finds this worker busy.
 
-_sender.FORK_S = 30  # A busy machine must not look like an outage.
+sender.FORK_S = 30  # A busy machine must not look like an outage.
 uwsgi.post_fork_hook = lambda: open(f"{os.getpid()}.worker", "w").close()
 record("import")
 """

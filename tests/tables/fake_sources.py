@@ -10,21 +10,22 @@ from flocktime.stream._table import pending, progress, transactions
 from flocktime.stream.kafka import results as kafka_results
 from flocktime.stream.kafka._client.group import Group
 from flocktime.stream.kafka._reader import readers
-from flocktime.stream.redis import _collector, _following, _lease, _scripts
+from flocktime.stream.redis import _scripts
 from flocktime.stream.redis import results as redis_results
+from flocktime.stream.redis._collecting import collector, following, lease
 from tests.kafka_fake import sessions as kafka
 
 
 def simulate_time(monkeypatch):
     """Each look at the time takes 0.2 s, so heartbeats and checkpoints fall between the batches."""
     ticks = count()
-    for module in progress, transactions, _collector, _following:
+    for module in progress, transactions, collector, following:
         monkeypatch.setattr(module, "monotonic", lambda: next(ticks) / 5)
-    for module in "redis._lease", "redis._checkpoints", "kafka._reader":
+    for module in "redis._collecting.lease", "redis._collecting.checkpoints", "kafka._reader":
         monkeypatch.setattr(f"flocktime.stream.{module}.monotonic", lambda: 0)
-    monkeypatch.setattr(_collector, "POLL_S", 0)
+    monkeypatch.setattr(collector, "POLL_S", 0)
     monkeypatch.setattr(pending, "ROWS_PER_STATEMENT", 3)
-    monkeypatch.setattr(_lease, "warn_without_timeout", lambda *_: None)
+    monkeypatch.setattr(lease, "warn_without_timeout", lambda *_: None)
 
 
 class Crash(BaseException):

@@ -79,7 +79,7 @@ def collect(name: str, sink: str, mode: str, port: str, path: str, database: str
 
 if __name__ == "__main__":
     with (
-        patch("flocktime.stream.redis._lease.LEASE_S", LEASE_S),
-        patch("flocktime.stream.redis._checkpoints.SAVE_EVERY_S", SAVE_EVERY_S),
+        patch("flocktime.stream.redis._collecting.lease.LEASE_S", LEASE_S),
+        patch("flocktime.stream.redis._collecting.checkpoints.SAVE_EVERY_S", SAVE_EVERY_S),
     ):
         collect(*sys.argv[1:])

@@ -11,11 +11,12 @@ from types import SimpleNamespace
 import flocktime.stream as fs
 import flocktime.stream.redis
 from flocktime.stream._engine.asides import log_some
-from flocktime.stream.redis import _collector, _scripts
+from flocktime.stream.redis import _scripts
+from flocktime.stream.redis._collecting import collector
 from tests.fuzz.targets._queries import START_MS
 from tests.kafka_fake.cluster import Cluster, item
 
-_collector.POLL_S = 0.0
+collector.POLL_S = 0.0
 _FOLDER = TemporaryDirectory()
 DATABASE = Path(_FOLDER.name) / "results.db"
 

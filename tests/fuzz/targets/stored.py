@@ -21,7 +21,7 @@ PARSERS = [
     "stream/_saving/damage.py",
     "stream/_table/progress.py",
     "stream/kafka/_client/commits.py",
-    "stream/redis/_checkpoints.py",
+    "stream/redis/_collecting/checkpoints.py",
 ]
 MAX_LENGTH = 6000
 IS_JSON = True

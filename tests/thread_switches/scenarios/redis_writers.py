@@ -38,13 +38,13 @@ def start_traced_thread(function, arguments):
 
 
 class Writes(World):
-    files = ("stream/redis/_writer", "stream/redis/_sender")
+    files = ("stream/redis/_writing/writer", "stream/redis/_writing/sender")
     patience_s = PATIENT_S
 
     def __init__(self, run, setting):
         super().__init__(run, setting)
         run.enter_context(patch("_thread.start_new_thread", start_traced_thread))
-        run.enter_context(patch("flocktime.stream.redis._sender.LINGER_S", 0.001))
+        run.enter_context(patch("flocktime.stream.redis._writing.sender.LINGER_S", 0.001))
         self.key = f"events{tick()}"
         self.timestamps = {}
         self.earlier_threads = set(threading.enumerate())

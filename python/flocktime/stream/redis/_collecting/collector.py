@@ -25,15 +25,15 @@ from flocktime.stream._table.store import CHANGED_QUERY, Store
 from flocktime.stream._table.transactions import Outdated
 from flocktime.stream._warnings import EndlessSessions, Warnings, orders_by_arrival
 from flocktime.stream.outcomes import Aside, Pane
-from flocktime.stream.redis._checkpoints import Checkpoints, StreamPosition
+from flocktime.stream.redis._collecting.checkpoints import Checkpoints, StreamPosition
+from flocktime.stream.redis._collecting.following import TableSink
+from flocktime.stream.redis._collecting.lease import Displaced, Lease
+from flocktime.stream.redis._collecting.resent import relabel_late
+from flocktime.stream.redis._collecting.scan_gaps import refuse_gap, trimmed_until_ms
+from flocktime.stream.redis._collecting.sink import CallerSink, Sink
+from flocktime.stream.redis._collecting.steps import Steps, awaited
 from flocktime.stream.redis._entries import Batch, Decoder, Entry, Origins, RecordsDeleted, is_resent, ms_of
-from flocktime.stream.redis._following import TableSink
-from flocktime.stream.redis._lease import Displaced, Lease
-from flocktime.stream.redis._resent import relabel_late
-from flocktime.stream.redis._scan_gaps import refuse_gap, trimmed_until_ms
 from flocktime.stream.redis._scripts import READ, RESENT
-from flocktime.stream.redis._sink import CallerSink, Sink
-from flocktime.stream.redis._steps import Steps, awaited
 from flocktime.stream.times import WrongTime, microseconds
 from flocktime.stream.windows import Session
 
@@ -355,7 +355,7 @@ class Collector:
                 yield arrival, record
 
     def _must_withhold(self, entry: Entry) -> bool:
-        """Whether the query could count this entry's event twice. ``_resent.py`` explains why."""
+        """Whether the query could count this entry's event twice. ``resent.py`` explains why."""
         has_event_time = self._engine.query.windowed.stream.time is not None
         return is_resent(entry) and not has_event_time and self._sink.may_include_lost_events()
 

@@ -1,6 +1,6 @@
 """``Sink``: the destination of a collector's output.
 
-``CallerSink`` passes the panes to the caller's loop. ``TableSink`` in ``_following.py`` stores them in a table.
+``CallerSink`` passes the panes to the caller's loop. ``TableSink`` in ``following.py`` stores them in a table.
 """
 
 from __future__ import annotations
@@ -11,13 +11,13 @@ from typing import Protocol
 from flocktime.stream._engine.asides import refuse_if_bad
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream.outcomes import Aside, Pane
-from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
+from flocktime.stream.redis._collecting.checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
+from flocktime.stream.redis._collecting.lease import Lease
+from flocktime.stream.redis._collecting.replay import Replay
+from flocktime.stream.redis._collecting.resent import refuse_if_withheld
+from flocktime.stream.redis._collecting.scan_gaps import check_losses
+from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.redis._entries import Batch, Entry, is_failed_step, with_id, with_record
-from flocktime.stream.redis._lease import Lease
-from flocktime.stream.redis._replay import Replay
-from flocktime.stream.redis._resent import refuse_if_withheld
-from flocktime.stream.redis._scan_gaps import check_losses
-from flocktime.stream.redis._steps import Steps
 
 #: Returns the entry that an aside's record came from, or ``None`` if the aside has no record, or its entry is no longer known.
 EntryOf = Callable[[Aside], Entry | None]

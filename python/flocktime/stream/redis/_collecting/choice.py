@@ -13,7 +13,7 @@ from dataclasses import dataclass, field
 from enum import Enum, auto
 
 from flocktime.stream._table.progress import ProgressDetails
-from flocktime.stream.redis._checkpoints import NOT_FOLLOWED, StreamPosition
+from flocktime.stream.redis._collecting.checkpoints import NOT_FOLLOWED, StreamPosition
 from flocktime.stream.redis._entries import ms_of
 
 

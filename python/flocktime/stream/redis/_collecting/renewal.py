@@ -13,7 +13,7 @@ import threading
 from contextlib import suppress
 from typing import Self
 
-from flocktime.stream.redis._lease import Lease
+from flocktime.stream.redis._collecting.lease import Lease
 
 
 class Renewal:

@@ -16,8 +16,8 @@ from flocktime.events import BufferFull, EventBuffer
 from flocktime.stream.redis._client import is_async, is_mock, warn_without_timeout
 from flocktime.stream.redis._entries import to_json
 from flocktime.stream.redis._scripts import checked_name
-from flocktime.stream.redis._sender import FORK_S, Sender, current_process, fork_generation
-from flocktime.stream.redis._workers import forks_without_hooks
+from flocktime.stream.redis._writing.sender import FORK_S, Sender, current_process, fork_generation
+from flocktime.stream.redis._writing.workers import forks_without_hooks
 
 if TYPE_CHECKING:
     import redis

@@ -20,9 +20,9 @@ from flocktime.stream._saving.damage import Damage, DamagedState, checked_field
 from flocktime.stream._saving.format import InvalidState, decode, encode, is_intact
 from flocktime.stream.query import Query
 from flocktime.stream.redis import _scripts as scripts
-from flocktime.stream.redis._classes import restricted_loader
-from flocktime.stream.redis._lease import Lease
-from flocktime.stream.redis._steps import Steps
+from flocktime.stream.redis._collecting.classes import restricted_loader
+from flocktime.stream.redis._collecting.lease import Lease
+from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.times import Duration, duration
 
 VERSION: Final = 1

@@ -23,7 +23,7 @@ from flocktime.stream._table.store import CHANGED_QUERY, Store
 from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis import _scripts as scripts
-from flocktime.stream.redis._checkpoints import (
+from flocktime.stream.redis._collecting.checkpoints import (
     LATEST_MS,
     LONGEST_PAUSE_S,
     VERSION,
@@ -32,7 +32,12 @@ from flocktime.stream.redis._checkpoints import (
     checked_entry_id,
     checked_time,
 )
-from flocktime.stream.redis._choice import Choice, Facts, choose
+from flocktime.stream.redis._collecting.choice import Choice, Facts, choose
+from flocktime.stream.redis._collecting.lease import LEASE_S, Lease
+from flocktime.stream.redis._collecting.renewal import Renewal
+from flocktime.stream.redis._collecting.scan_gaps import check_losses
+from flocktime.stream.redis._collecting.sink import EntryOf
+from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.redis._entries import (
     Batch,
     RecordsDeleted,
@@ -42,11 +47,6 @@ from flocktime.stream.redis._entries import (
     with_id,
     with_record,
 )
-from flocktime.stream.redis._lease import LEASE_S, Lease
-from flocktime.stream.redis._renewal import Renewal
-from flocktime.stream.redis._scan_gaps import check_losses
-from flocktime.stream.redis._sink import EntryOf
-from flocktime.stream.redis._steps import Steps
 from flocktime.stream.times import microseconds
 
 #: The limit for the average rate at which checkpoints are written to the database. The larger the state, the less often it is

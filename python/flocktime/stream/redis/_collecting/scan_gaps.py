@@ -15,10 +15,10 @@ from flocktime.stream._engine.engine import Engine
 from flocktime.stream._open_windows.scanned import Scanned
 from flocktime.stream._saving.damage import DamagedState
 from flocktime.stream.redis import _scripts as scripts
-from flocktime.stream.redis._checkpoints import LATEST_MS, StreamPosition
+from flocktime.stream.redis._collecting.checkpoints import LATEST_MS, StreamPosition
+from flocktime.stream.redis._collecting.lease import Lease
+from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.redis._entries import Batch, RecordsDeleted, ms_of
-from flocktime.stream.redis._lease import Lease
-from flocktime.stream.redis._steps import Steps
 
 
 def check_losses(lease: Lease, engine: Engine, reached: StreamPosition, earlier: StreamPosition) -> Steps[None]:

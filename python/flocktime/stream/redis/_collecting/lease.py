@@ -21,7 +21,7 @@ from flocktime.stream.redis._client import (
     leave_replica,
     warn_without_timeout,
 )
-from flocktime.stream.redis._steps import Steps, awaited
+from flocktime.stream.redis._collecting.steps import Steps, awaited
 
 if TYPE_CHECKING:
     from flocktime.stream.redis._client import Client

@@ -15,11 +15,16 @@ from flocktime._process import lifespan
 from flocktime._process.log import is_due, logger
 from flocktime._process.monotonic import monotonic
 from flocktime.events import BufferClosed, BufferEmpty, EventBuffer, ForkedBuffer
-from flocktime.stream.redis._chain import Chain
 from flocktime.stream.redis._client import RETRY_S, address_of, explain_mistake, leave_replica, unlock_after_fork
-from flocktime.stream.redis._dropped import close_if_dropped
 from flocktime.stream.redis._scripts import BATCH_BYTES, BATCH_ENTRIES
-from flocktime.stream.redis._workers import allows_idle_calls, call_at_worker_exit, forks_without_hooks, start_thread
+from flocktime.stream.redis._writing.chain import Chain
+from flocktime.stream.redis._writing.dropped import close_if_dropped
+from flocktime.stream.redis._writing.workers import (
+    allows_idle_calls,
+    call_at_worker_exit,
+    forks_without_hooks,
+    start_thread,
+)
 
 if TYPE_CHECKING:
     from flocktime.stream.redis._client import Client

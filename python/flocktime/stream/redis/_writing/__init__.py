@@ -1,0 +1,1 @@
+"""The writer, which appends events to a stream in the background. Start with ``writer.py``."""
