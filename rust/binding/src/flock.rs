@@ -241,6 +241,13 @@ impl PyFlockMember {
         plain.collect()
     }
 
+    /// For tests in virtual time: waits until the member's thread has read its socket, and has done what is due.
+    ///
+    /// Returns ``(datagrams sent since the start, nanoseconds left of the round)``, or ``None`` if the member does not run.
+    fn _tick_now(&self, py: Python<'_>) -> Option<(u64, u64)> {
+        py.detach(|| self.member.tick_now())
+    }
+
     /// Whether the member's thread is running.
     #[getter]
     fn running(&self) -> bool {

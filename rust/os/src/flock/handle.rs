@@ -3,7 +3,7 @@
 use std::mem;
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex, PoisonError, mpsc};
 use std::thread::JoinHandle;
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use flocktime_flock::packet::JointStep;
 use flocktime_flock::{AcceptedHeader, AnchorPolicy, Machine};
 
 use super::config::{FlockClock, MemberConfig, MemberError};
-use super::driver::Driver;
+use super::driver::{Driver, TickRequest};
 use super::host::MemberHost;
 use super::peer_list::PeerList;
 use super::peers::Directory;
@@ -33,7 +33,7 @@ const MAX_RECEIVER_NAME: usize = 255;
 /// A running member of a flock. Dropping it stops the member.
 ///
 /// Any thread may call any method at any time. No method waits for the network or for another process. [`Member::wait_state`]
-/// waits for a change, and [`Member::stop`] for the member's thread, which ends at once.
+/// waits for a change. [`Member::tick_now`] and [`Member::stop`] wait for the member's thread, which responds at once.
 ///
 /// # Forks
 ///
@@ -42,6 +42,7 @@ const MAX_RECEIVER_NAME: usize = 255;
 pub struct Member {
     shared: Arc<Shared>,
     local_address: Option<SocketAddr>,
+    tick_requests: mpsc::Sender<TickRequest>,
     thread: Mutex<Option<JoinHandle<()>>>,
 }
 
@@ -94,8 +95,9 @@ impl Member {
             stopping: AtomicBool::new(false),
         });
         shared.io.listening.store(socket.is_some(), Ordering::Relaxed);
-        let driver = Driver::new(Arc::clone(&shared), socket, round, page);
-        let member = Self { shared, local_address, thread: Mutex::default() };
+        let (tick_requests, received_requests) = mpsc::channel();
+        let driver = Driver::new(Arc::clone(&shared), socket, round, page, received_requests);
+        let member = Self { shared, local_address, tick_requests, thread: Mutex::default() };
         let thread = spawn_quietly("flocktime-flock", move || driver.run()).map_err(os("starting a thread"))?;
         *member.thread.lock().unwrap_or_else(PoisonError::into_inner) = Some(thread);
         Ok(member)
@@ -211,6 +213,21 @@ impl Member {
     /// `timeout`. It does not wait if the member does not run.
     pub fn wait_state(&self, seen: u64, timeout: Duration) -> Vec<Transition> {
         if self.is_detached() { Vec::new() } else { self.shared.transitions.wait(seen, timeout) }
+    }
+
+    /// For tests that move the member's time by hand: waits until its thread has read its socket, and has done what is due. From
+    /// the first call on, a datagram counts as arrived when it is read, and the time on the member's host page moves only with a tick.
+    ///
+    /// Returns the number of datagrams sent since the start, and the nanoseconds that are left of the round. Returns `None` if the
+    /// member does not run.
+    pub fn tick_now(&self) -> Option<(u64, u64)> {
+        if self.is_detached() {
+            return None;
+        }
+        let (request, result) = mpsc::channel();
+        self.tick_requests.send(request).ok()?;
+        self.shared.waker.wake();
+        result.recv().ok() // A thread that ends drops its requests.
     }
 
     /// The condition of the member's thread.

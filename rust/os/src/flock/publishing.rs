@@ -17,16 +17,23 @@ pub(super) struct PagePublisher {
     converter: Option<Converter>,
     /// How often to publish without news, which shows that the member is alive.
     every: Duration,
+    is_in_virtual_time: bool,
 }
 
 impl PagePublisher {
     pub(super) fn new(role: PublisherRole, on_os_clock: bool, round: Duration) -> Self {
-        Self { role, converter: (!on_os_clock).then(Converter::default), every: round / 2 }
+        Self { role, converter: (!on_os_clock).then(Converter::default), every: round / 2, is_in_virtual_time: false }
+    }
+
+    /// From now on a test moves H, so the published time must stand still between two publications.
+    pub(super) fn enter_virtual_time(&mut self) {
+        self.is_in_virtual_time = true;
     }
 
     /// Whether to publish again without news.
     pub(super) fn is_due(&self) -> bool {
-        u128::from(OsSource.raw_ns().saturating_sub(self.role.published_ns())) >= self.every.as_nanos()
+        self.is_in_virtual_time
+            || u128::from(OsSource.raw_ns().saturating_sub(self.role.published_ns())) >= self.every.as_nanos()
     }
 
     /// Publishes the guidance for the operating system's raw counter, the only one that all processes share.
@@ -36,6 +43,9 @@ impl PagePublisher {
             let (h_ns, raw_ns) = read_with(base, || OsSource.raw_ns());
             guidance.error_ns = guidance.bound_at(h_ns).map(|bound| bound.error_ns); // the converted line begins now
             guidance.discipline = converter.convert(&guidance.discipline, h_ns, raw_ns);
+        }
+        if self.is_in_virtual_time {
+            guidance.discipline.y = -1.0;
         }
         self.role.publish(&guidance, state)
     }
