@@ -1,4 +1,7 @@
-"""Small flocks on the loopback device, with rounds short enough for tests."""
+"""Small flocks on the loopback device, with rounds short enough for tests.
+
+They run in virtual time if the test uses the fixture ``virtual_time``, and otherwise in real time.
+"""
 
 from __future__ import annotations
 
@@ -15,6 +18,7 @@ from flocktime import Clock
 from flocktime.flock import Flock, FlockStatus, StateChange, new_key
 from flocktime.testing import SkewedSource
 from tests.buffers import Running
+from tests.flock.virtual_time import skewed
 from tests.waiting import until
 
 if TYPE_CHECKING:
@@ -50,7 +54,7 @@ def together(members: list[Flock]) -> None:
 
 
 def status_with(member: Flock, condition: Callable[[FlockStatus], object]) -> FlockStatus:
-    """Wait for a status that fulfils a condition. A later one may differ, because peers fall silent on a busy machine."""
+    """Wait for a status that fulfils a condition, and return that status."""
     return until(lambda: status if condition(status := member.status()) else None)
 
 
@@ -88,19 +92,11 @@ class Changes:
 
     def __init__(self, flock: Flock) -> None:
         self.seen: list[StateChange] = []
-        self._arrived = threading.Condition()
-        flock.on_state(self._add)
-
-    def _add(self, change: StateChange) -> None:
-        with self._arrived:
-            self.seen.append(change)
-            self._arrived.notify_all()
+        flock.on_state(self.seen.append)
 
     def wait(self, condition: Callable[[StateChange], bool]) -> StateChange:
         """The first change that fulfils a condition; fails after a timeout."""
-        with self._arrived:
-            assert self._arrived.wait_for(lambda: any(map(condition, self.seen)), TIMEOUT_S), self.seen
-            return next(filter(condition, self.seen))
+        return until(lambda: next(filter(condition, self.seen), None), lambda: self.seen)
 
 
 HOUR_S = 3600
@@ -110,7 +106,7 @@ KEY = new_key()
 @contextmanager
 def off_by(offset_s: float, count: int = 4, page: Path | None = None, **given: Any) -> Iterator[list[Flock]]:
     """A flock that is so far ahead of the right OS clocks of its hosts. The first member publishes on the page."""
-    sources = [SkewedSource(offset_s) for _ in range(count)]
+    sources = [skewed(offset_s) for _ in range(count)]
     options = {"round": ROUND_S, "anchor": False, "auto_step": False, "key": KEY, **given}
     with ExitStack() as stack:
         members = [

@@ -12,6 +12,8 @@ from flocktime.flock import Flock, StateChange
 from tests.flock.flocks import TIMEOUT_S, Changes, flocks, let_close_wait, together
 from tests.waiting import until
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 HERE = "127.0.0.1:0"
 
 

@@ -3,8 +3,6 @@
 from __future__ import annotations
 
 import threading
-import time
-from contextlib import suppress
 from datetime import timedelta
 from functools import partial
 from typing import Any
@@ -14,10 +12,12 @@ import pytest
 from flocktime import DriftError, EpochError, FlockError, HeaderError, InvalidKey, Timestamp
 from flocktime.flock import Flock, FlockStatus, new_key
 from flocktime.flock._problems import problems
-from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.flock.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, status_with, together
+from tests.flock.virtual_time import skewed
 from tests.waiting import until
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 HERE = "127.0.0.1:0"
 OLD, NEW = new_key(1), new_key(2)
@@ -39,12 +39,9 @@ def test_headers_alone() -> None:
         assert asked.isascii()
         before = two.clock.now()
         assert two.receive(asked) > before
-        deadline_s = time.monotonic() + TIMEOUT_S
-        # The offset is measured once a round, and a pause during an exchange counts as an error of that measurement.
-        while (peer := one.status().peers[0]).error_us is None or peer.error_us > 500.0:
-            assert time.monotonic() < deadline_s
-            exchange(one, two)
-        assert len(one.status().peers) == 1
+        exchange(one, two)
+        (peer,) = status_with(one, lambda status: status.peers[0].error_us is not None).peers
+        assert peer.error_us <= 500.0
         assert (peer.name, peer.node) == ("two", two.clock.node)
         assert peer.offset_us is not None
         assert peer.delay_us is not None
@@ -180,7 +177,7 @@ def refused(status: FlockStatus) -> int:
 
 def test_wrong_clocks_are_reported() -> None:
     """All members report a monitoring member that is an hour ahead, with its name and offset, and no other."""
-    source = SkewedSource(offset=3600.0)
+    source = skewed(3600.0)
     given = {"steer": False, "source": source, "round": ROUND_S, "anchor": False}
     with flocks(4) as members, Flock(HERE, name="ahead", **given) as ahead:  # type: ignore[arg-type]
         together(members)
@@ -202,7 +199,7 @@ def test_wrong_clocks_are_reported() -> None:
 
 def test_a_wrong_os_clock() -> None:
     """A member whose OS clock is an hour ahead follows the flock and suspects itself. All others name its OS clock."""
-    source = SkewedSource(offset=3600.0)
+    source = skewed(3600.0)
     with flocks(4) as members, Flock(HERE, round=ROUND_S, anchor=False, source=source) as ahead:
         together(members)
         assert ahead.clock.now() - members[0].clock.now() > timedelta(minutes=59)
@@ -212,8 +209,7 @@ def test_a_wrong_os_clock() -> None:
         ahead.ready(TIMEOUT_S)
         assert status_with(ahead, lambda status: status.suspects_itself).os_offset_us == pytest.approx(3600e6, abs=1e6)
         for member in members:
-            # The offset of a peer is unknown while that peer is paused.
-            (suspect,) = status_with(member, lambda status: any(each.os_offset_us for each in status.wrong)).wrong
+            (suspect,) = status_with(member, lambda status: status.wrong).wrong
             assert (suspect.name, suspect.node) == (ahead.address, ahead.clock.node)
             assert suspect.os_offset_us == pytest.approx(3600e6, abs=1e6)
             assert str(suspect).startswith(f"{ahead.address} (node {ahead.clock.node:012x}, OS clock ")
@@ -325,13 +321,7 @@ def test_advancing_the_epoch_with_a_quorum() -> None:
     """A synchronised member with a quorum needs no ``force``; all others follow, also a new member."""
     with flocks(4, key=OLD) as members:
         together(members)
-
-        def is_advanced() -> bool:
-            with suppress(EpochError):  # on a busy machine, peers may be too late for some rounds
-                return members[0].advance_epoch("drill").epoch == 1
-            return False
-
-        until(is_advanced)
+        assert members[0].advance_epoch("drill").epoch == 1
         assert members[0].clock.stats().last_advance == "drill"
         newcomer = Flock(HERE, [str(m.address) for m in members], key=OLD, round=ROUND_S, anchor=False, name="new")
         with newcomer:
@@ -358,9 +348,7 @@ def test_timestamps_from_the_future() -> None:
         assert flock.status().timestamps_ahead_us < 1_000_000
         year_2051 = 2_556_144_000_000_000
         flock.clock.update(Timestamp(year_2051, node=1))
-        began_s = time.monotonic()
         status = flock.status()
-        close_us = 1e6 * (1 + time.monotonic() - began_s)  # the status reads both values one after the other
         assert status.time_us is not None
-        assert status.timestamps_ahead_us == pytest.approx(year_2051 - status.time_us, abs=close_us)
+        assert status.timestamps_ahead_us == pytest.approx(year_2051 - status.time_us, abs=1)
         assert flock.metrics()["flocktime_ahead_seconds"] > 1e6

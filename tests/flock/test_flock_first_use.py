@@ -8,12 +8,13 @@ from types import SimpleNamespace
 
 import pytest
 
-from flocktime import Flock
+from flocktime import Clock, Flock
 from flocktime.flock import FlockStatus, PeerStatus, _first_use
 from flocktime.integrations.headers import extract, inject
 from flocktime.testing import ManualSource, SkewedSource
 from tests.addresses import silent_peer
 from tests.flock.flocks import HOUR_S, ROUND_S, TIMEOUT_S, flocks, is_right, together
+from tests.flock.virtual_time import skewed
 
 HERE = "127.0.0.1:0"
 
@@ -42,13 +43,15 @@ FIRST_USES = {
 
 
 @pytest.fixture
-def ahead(monkeypatch):
-    """Yield a function that starts a member an hour ahead, and a healthy flock. A busy machine gets more time."""
-    monkeypatch.setattr("flocktime.flock._flock.OFFSETS_S", TIMEOUT_S)
-    monkeypatch.setattr(_first_use, "_AHEAD_S", TIMEOUT_S)
+def ahead(virtual_time, monkeypatch):
+    """Yield a function that starts a member an hour ahead, and a healthy flock. The wait's limits apply in virtual time."""
+    # A member does not wait on a manual source, because it cannot know that its wait moves that source.
+    monkeypatch.setattr(Clock, "_is_moved_by_hand", lambda _: False)
+    for module in ("_first_use", "_flock"):
+        monkeypatch.setattr(f"flocktime.flock.{module}.monotonic", lambda: virtual_time.source.monotonic_ns() / 1e9)
     with flocks(3) as members:
         together(members)
-        yield lambda *peers: Flock(HERE, *peers, round=ROUND_S, source=SkewedSource(HOUR_S)), members
+        yield lambda *peers: Flock(HERE, *peers, round=ROUND_S, source=skewed(HOUR_S)), members
 
 
 @pytest.mark.parametrize("use", FIRST_USES)

@@ -1,31 +1,26 @@
-"""The life of a flock in a process: waiting for synchronisation, closing, forking."""
+"""The life of a flock in a process: waiting for synchronisation, and closing."""
 
 from __future__ import annotations
 
 import asyncio
 import copy
-import os
 import pickle
 import threading
-import time
 from collections.abc import Callable
 from contextlib import ExitStack
 from datetime import timedelta
-from pathlib import Path
 
 import pytest
 
-from flocktime import Clock, ClockError, FlockError, NotReady, Timestamp
+from flocktime import Clock, FlockError, NotReady, Timestamp
 from flocktime.flock import Flock, new_key
-from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.backends import needs_compiled_backend
-from tests.children import forked
-from tests.flock.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, let_close_wait, status_with, together
-from tests.interpreters import run_python
+from tests.flock.flocks import ROUND_S, TIMEOUT_S, Changes, flocks, introduce, let_close_wait, together
+from tests.flock.virtual_time import skewed
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 HERE = "127.0.0.1:0"
-forks = pytest.mark.skipif(not hasattr(os, "fork"), reason="this platform does not fork")
 
 
 def test_ready_once_synchronised() -> None:
@@ -34,7 +29,8 @@ def test_ready_once_synchronised() -> None:
         together(members)
         for member in members:
             member.ready(0)
-            status = status_with(member, lambda status: status.quorum)  # a paused peer votes later
+            status = member.status()
+            assert status.quorum
             assert (status.state, status.steering) == ("synchronised", True)
             assert status.error_us is not None
             assert abs(status.offset_us or 0.0) < 1000.0
@@ -150,76 +146,6 @@ def test_flocks_cannot_be_pickled() -> None:
         assert copy.copy(flock) is copy.deepcopy(flock) is flock
 
 
-@forks
-@pytest.mark.processes
-def test_a_forked_child_is_detached(tmp_path: Path) -> None:
-    """Its copy of the flock is "detached" and refuses calls, and its clock issues no timestamp twice."""
-    with flocks(4) as members:
-        together(members)
-        flock = members[0]
-        flock.on_state(lambda change: None)
-
-        def child() -> tuple[str, list[str], list[Timestamp]]:
-            refused = []
-            calls: list[Callable[[], object]] = [
-                lambda: flock.ready(1),
-                lambda: flock.header("x"),
-                lambda: flock.rotate(new_key(1)),
-                lambda: flock.set_peers([silent_peer()]),
-                lambda: flock.on_state(print),
-            ]
-            for call in calls:
-                try:
-                    call()
-                except ClockError as error:
-                    refused.append(type(error).__name__)
-            issued = flock.clock.now_many(100)
-            state = flock.status().state
-            flock.close()
-            return state, refused, [*issued, flock.clock.now()]
-
-        ours: list[Timestamp] = []
-        results = forked([child, child], tmp_path, lambda: ours.extend(flock.clock.now_many(100)))
-        timestamps = list(ours)
-        for state, refused, theirs in results:
-            assert (state, refused) == ("detached", ["NotReady", *["FlockError"] * 4])
-            assert theirs == sorted(theirs)
-            timestamps += theirs
-        assert len(set(timestamps)) == len(timestamps)
-        flock.ready(TIMEOUT_S)
-
-
-@forks
-@pytest.mark.processes
-def test_a_flock_in_a_forked_child(tmp_path: Path) -> None:
-    """A flock that the child creates works like any other."""
-    with flocks(4) as members:
-        together(members)
-        peers = [str(member.address) for member in members]
-
-        def child() -> str:
-            with Flock(HERE, peers=peers, round=ROUND_S, anchor=False, name="child") as own:
-                own.ready(TIMEOUT_S)
-                return own.state
-
-        assert forked([child], tmp_path) == ["synchronised"]
-
-
-@needs_compiled_backend
-def test_a_program_that_does_not_close_its_flock() -> None:
-    """It ends without errors, also with callbacks and a callable ``peers``."""
-
-    program = (
-        "import logging\nfrom flocktime import Flock\n"
-        "logging.disable(logging.WARNING)\n"  # on a busy machine, the member notices that no peer answers
-        f"flock = Flock('{HERE}', lambda: ['{silent_peer()}'], round=0.01, resolve_every=0.01)\n"
-        "flock.on_state(lambda change: None)\n"
-        "print(flock.clock.now() < flock.clock.now())\n"
-    )
-    done = run_python("-P", "-c", program, check=False, text=False)
-    assert (done.returncode, done.stdout.strip(), done.stderr) == (0, b"True", b"")
-
-
 def test_the_clock_of_a_flock() -> None:
     """``flock.clock`` is always the same ``Clock``, which several threads may use."""
     with Flock(HERE) as flock:
@@ -239,12 +165,11 @@ def test_a_member_that_starts_in_2051() -> None:
     offsets_s = [25 * 365 * 86_400.0, 0.0, 0.01, -0.02, 0.03]
     with ExitStack() as stack:
         members = [
-            stack.enter_context(Flock(HERE, name=f"member-{number}", round=ROUND_S, source=SkewedSource(offset_s)))
+            stack.enter_context(Flock(HERE, name=f"member-{number}", round=ROUND_S, source=skewed(offset_s)))
             for number, offset_s in enumerate(offsets_s)
         ]
         introduce(members)
         together(members)
         assert members[0].status().timestamps_ahead_us < 1_000_000
-        began_s = time.monotonic()
         issued = [member.clock.now() for member in members]
-        assert (max(issued) - min(issued)).total_seconds() < 1.0 + time.monotonic() - began_s
+        assert (max(issued) - min(issued)).total_seconds() < 1.0

@@ -11,8 +11,8 @@ import pytest
 
 from flocktime import EventBuffer, Flock, FlockError, PageError
 from flocktime.flock._listening import are_in_conflict
-from flocktime.testing import SkewedSource
 from tests.flock.flocks import ROUND_S, Changes, flocks, is_right, publisher, together
+from tests.flock.virtual_time import skewed
 from tests.waiting import until
 
 HERE = "127.0.0.1:0"
@@ -30,11 +30,12 @@ def is_free(address):
 
 
 @pytest.mark.parametrize("in_buffer", [False, True])
+@pytest.mark.usefixtures("virtual_time")
 def test_a_clock_keeps_its_member_running(in_buffer):
     """A factory returns only the clock, or a buffer with that clock. The member still corrects an OS clock that is behind."""
     with flocks(3) as members:
         together(members)
-        kept = Flock(HERE, [each.address for each in members], round=ROUND_S, source=SkewedSource(-30)).clock
+        kept = Flock(HERE, [each.address for each in members], round=ROUND_S, source=skewed(-30)).clock
         if in_buffer:
             kept = EventBuffer(8, clock=kept)
         gc.collect()

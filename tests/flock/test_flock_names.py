@@ -12,6 +12,8 @@ from flocktime.flock._problems import problems
 from tests.flock.flocks import ROUND_S, flocks, introduce, status_with, together
 from tests.waiting import until
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
+
 HERE = "127.0.0.1:0"
 
 

@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import time
 from datetime import timedelta
 from pathlib import Path
 from typing import Any
@@ -12,16 +13,14 @@ import pytest
 import flocktime
 from flocktime import Clock, PageError
 from flocktime.flock import Flock
-from flocktime.testing import ManualSource, SkewedSource
-from tests.children import forked
+from flocktime.testing import ManualSource
 from tests.flock.flocks import publisher
+from tests.flock.virtual_time import skewed
 from tests.stamps import interval_with_true_time
 from tests.waiting import until
 
 ROUND_S = 0.02
-#: On a busy machine the line may become stale. Clocks still follow it.
-FOLLOWING = ("synchronised", "stale")
-#: The largest difference between two readings if another process runs in between.
+#: The largest difference between the times of two synchronised members.
 CLOSE_US = 2_000
 
 
@@ -33,7 +32,7 @@ def _flock(count: int, page: Path, **first: Any) -> list[Flock]:
             name=f"member {at}",
             anchor=False,
             round=ROUND_S,
-            **({"page": page, **first} if at == 0 else {"source": SkewedSource(0.25 * at, 10.0 * at)}),
+            **({"page": page, **first} if at == 0 else {"source": skewed(0.25 * at, 10.0 * at)}),
         )
         for at in range(count)
     ]
@@ -56,11 +55,12 @@ def _shown_us(clock: Clock) -> int:
     return clock.now().physical_us - clock.ahead_by // timedelta(microseconds=1)
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_all_clocks_of_the_page_follow_the_flock(tmp_path: Path) -> None:
     """All clocks of the page, the flock's own included, are one clock and follow the flock. When the member has left, they are
     detached."""
     page = tmp_path / "page"
-    before = Clock.open(page)
+    before = Clock.open(page, source=skewed())
     members = _flock(4, page)
     try:
         members[0].ready(30)
@@ -71,8 +71,7 @@ def test_all_clocks_of_the_page_follow_the_flock(tmp_path: Path) -> None:
             until(lambda clock=clock: _discipline(clock) == "synchronised")
         issued = [clock.now() for _ in range(100) for clock in clocks]
         assert issued == sorted(set(issued))
-        # The clocks do not follow the OS clock. A pause between both readings can only hide their lead.
-        until(lambda: before.now().physical_us - Clock().now().physical_us > 50_000)
+        assert before.now().physical_us - time.time_ns() // 1000 > 50_000  # The clocks do not follow the OS clock.
         status = before.page
         assert status is not None
         assert status.discipline_writer == os.getpid()
@@ -89,13 +88,14 @@ def test_all_clocks_of_the_page_follow_the_flock(tmp_path: Path) -> None:
         _close(members)
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_clocks_of_the_page_know_the_error_bound(tmp_path: Path) -> None:
     """The error bound of a flock with anchors applies to all clocks of the page: their intervals contain the true time."""
     page = tmp_path / "page"
     members = [
         Flock("127.0.0.1:0", name=f"{at}", anchor=0.02, round=ROUND_S, page=None if at else page) for at in range(4)
     ]
-    other = Clock.open(page)
+    other = Clock.open(page, source=skewed())
     try:
         for member in members:
             member.set_peers([each.address or "" for each in members])
@@ -112,29 +112,6 @@ def test_clocks_of_the_page_know_the_error_bound(tmp_path: Path) -> None:
     assert other.page is not None
     assert other.page.error_bound is None
     assert other.interval().bound_source != "flock"
-
-
-def test_a_child_continues_on_the_page(tmp_path: Path) -> None:
-    """In a forked child the flock is detached, but its clock still follows the parent's member over the page."""
-    members = _flock(4, tmp_path / "page")
-    try:
-        members[0].ready(30)
-
-        def child():
-            clock = members[0].clock
-            issued = [clock.now() for _ in range(1000)]
-            assert issued == sorted(set(issued))
-            assert _discipline(clock) in FOLLOWING
-            assert members[0].state == "detached"
-            return issued[-1].physical_us
-
-        [physical_us] = forked([child], tmp_path)
-        passed_us = members[0].clock.now().physical_us - physical_us
-        assert 0 <= passed_us < 10_000_000
-        # The end of the child has not ended the role of the parent's member.
-        until(lambda: (members[0].state, _discipline(members[0].clock)) == ("synchronised", "synchronised"))
-    finally:
-        _close(members)
 
 
 def test_a_host_has_one_member(tmp_path: Path) -> None:

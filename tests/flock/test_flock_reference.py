@@ -4,73 +4,61 @@
 
 from __future__ import annotations
 
-import threading
-from collections import Counter
-from collections.abc import Iterator
-from concurrent.futures import ThreadPoolExecutor
-from contextlib import ExitStack, contextmanager
+from contextlib import ExitStack
 from datetime import timedelta
 from pathlib import Path
 from random import Random
 
 import pytest
 
-from flocktime import Clock, ClockError, DriftError, FlockError, Timestamp
+from flocktime import Clock, DriftError, FlockError, Timestamp
 from flocktime.cli.main import main
 from flocktime.flock import Flock
 from flocktime.flock._problems import problems
-from flocktime.testing import SkewedSource
 from tests.flock.flocks import HOUR_S, KEY, ROUND_S, flocks, introduce, is_right, off_by, status_with, together
+from tests.flock.virtual_time import VirtualTime, skewed
 from tests.waiting import until
 
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
-@contextmanager
-def traffic(clocks: list[Clock], rng: Random) -> Iterator[Counter[str]]:
-    """Send messages between the clocks meanwhile. Yields a count of what happens to them."""
-    counts: Counter[str] = Counter()
-    stopping = threading.Event()
 
-    def run() -> None:
-        latest = [Timestamp.MIN] * len(clocks)
-        while not stopping.wait(0.0005):
-            sender, receiver = rng.sample(range(len(clocks)), 2)
-            try:
-                sent = clocks[sender].now()
-                # A member that is paused during the step begins a second epoch, but clocks accept only one per minute by default.
-                received = clocks[receiver].update(sent, trusted=sent.epoch > 1)
-            except ClockError as error:
-                counts[type(error).__name__] += 1
-                continue
-            counts["in order" if latest[sender] < sent < received > latest[receiver] else "out of order"] += 1
-            latest[sender], latest[receiver] = sent, received
+def start_traffic(clocks: list[Clock], virtual_time: VirtualTime, rng: Random) -> list[Timestamp]:
+    """Send a message between two of the clocks after each tick of a member. Each must be accepted, and timestamps must ascend.
 
-    thread = threading.Thread(target=run)
-    thread.start()
-    try:
-        yield counts
-    finally:
-        stopping.set()
-        thread.join()
+    Returns a list that always contains the latest timestamp of each clock.
+    """
+    latest = [Timestamp.MIN] * len(clocks)
+
+    def send() -> None:
+        sender, receiver = rng.sample(range(len(clocks)), 2)
+        sent = clocks[sender].now()
+        received = clocks[receiver].update(sent)
+        assert latest[sender] < sent < received > latest[receiver]
+        latest[sender], latest[receiver] = sent, received
+
+    virtual_time.after_tick = send
+    return latest
 
 
 @pytest.mark.parametrize("on_a_page", [False, True])
 @pytest.mark.parametrize(("offset_s", "epoch"), [(-3 * HOUR_S, 0), (3 * HOUR_S, 1), (2, 1)])
-def test_one_call_moves_the_flock(offset_s: int, epoch: int, on_a_page: bool, tmp_path: Path, rng: Random) -> None:
+def test_one_call_moves_the_flock(
+    offset_s: int, epoch: int, on_a_page: bool, tmp_path: Path, virtual_time: VirtualTime, rng: Random
+) -> None:
     """Timestamps ascend throughout, and end at true time. Only a step back begins an epoch."""
     page = tmp_path / "page" if on_a_page else None
     with off_by(offset_s, page=page) as members:
         clocks = [member.clock for member in members] + ([Clock.open(page)] if page else [])
-        with traffic(clocks, rng) as counts:
-            step = members[1].move_to_reference()
-            until(lambda: all(clock.epoch >= epoch and is_right(clock) for clock in clocks))
+        latest = start_traffic(clocks, virtual_time, rng)
+        step = members[1].move_to_reference()
+        until(lambda: all(clock.epoch >= epoch and is_right(clock) for clock in clocks))
         assert step is not None
         assert (round(step.by_us / 1e6), step.begins_epoch) == (-offset_s, epoch == 1)
-        assert counts["in order"]
-        # A member whose thread has to wait for a core through the whole announcement refuses messages until it has caught up.
-        assert counts.keys() <= {"in order", "DriftError"}
+        assert Timestamp.MIN not in latest
         assert [member.metrics()["flocktime_joint_steps_total"] for member in members] == [1.0] * 4
-        assert all(clock.epoch == 0 for clock in clocks) == (epoch == 0)
-        assert until(lambda: members[0].state == "synchronised") and members[0].move_to_reference() is None
+        assert {clock.epoch for clock in clocks} == {epoch}
+        assert members[0].state == "synchronised"
+        assert members[0].move_to_reference() is None
         assert members[0].move_to_reference(dry_run=True) is None
 
 
@@ -106,7 +94,7 @@ def test_a_distant_flock_says_so_and_accuses_no_host() -> None:
 
 def test_hosts_that_disagree_are_no_reference() -> None:
     """The order is refused with the number of clocks that agree."""
-    sources = [SkewedSource() for _ in range(4)]
+    sources = [skewed() for _ in range(4)]
     with ExitStack() as stack:
         members = [
             stack.enter_context(Flock("127.0.0.1:0", source=each, round=ROUND_S, anchor=False)) for each in sources
@@ -127,22 +115,16 @@ def test_the_drift_limit_after_synchronisation(options: dict[str, float], limit_
         together(members)
         clock = members[0].clock
         until(lambda: clock.max_drift is not None and clock.max_drift.total_seconds() == limit_s)
-        clock.update(Clock(source=SkewedSource(0.05)).now())
+        clock.update(Clock(source=skewed(0.05)).now())
         with pytest.raises(DriftError):
-            clock.update(Clock(source=SkewedSource(HOUR_S)).now())
+            clock.update(Clock(source=skewed(HOUR_S)).now())
 
 
 def output_of(command: list[str], capsys: pytest.CaptureFixture[str]) -> str:
-    """Run a command that must succeed. On a busy machine members can miss rounds, so try again after that one refusal."""
-
-    def attempt() -> str | None:
-        code, (output, errors) = main(command), capsys.readouterr()
-        if "members are silent" in errors:
-            return None
-        assert code == 0, errors
-        return output
-
-    return until(attempt)
+    """Run a command that must succeed."""
+    code, (output, errors) = main(command), capsys.readouterr()
+    assert code == 0, errors
+    return output
 
 
 def test_the_command(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
@@ -175,9 +157,9 @@ def test_the_command_needs_the_key(capsys: pytest.CaptureFixture[str]) -> None:
 
 def test_a_member_that_ends_during_a_step() -> None:
     """Its clock accepts the timestamps of members that have stepped, but not for ever."""
-    with off_by(-HOUR_S) as members, ThreadPoolExecutor() as pool:
+    with off_by(-HOUR_S) as members:
         leaving = members[3]
-        pool.submit(members[0].move_to_reference)
-        until(lambda: leaving.clock.max_drift > timedelta(minutes=59) or leaving.status().counters["joint_steps"])
+        members[0]._member.order_step(dry_run=False)  # move_to_reference would return only after the step.
+        until(lambda: leaving.clock.max_drift > timedelta(minutes=59))
         leaving.close()
         assert leaving.clock.max_drift <= timedelta(seconds=1)

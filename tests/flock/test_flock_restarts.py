@@ -18,6 +18,7 @@ from flocktime import Clock, Flock, PageError
 from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
 from tests.flock.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, together
+from tests.flock.virtual_time import skewed
 from tests.waiting import until
 
 needs_pages = pytest.mark.skipif(sys.platform != "linux", reason="host pages need Linux")
@@ -52,9 +53,10 @@ def follows(clock: Clock, offset_s: float) -> bool:
     [(80, 0, False), (300, 0, True), (0, 3600, False)],
     ids=["corrected", "corrected, with a new page", "slept"],
 )
+@pytest.mark.usefixtures("virtual_time")
 def test_a_restart_returns_to_the_os_clocks(tmp_path: Path, before_s: int, after_s: int, has_new_page: bool) -> None:
     """The host pages still have the former time, but the flock forms at the OS clocks. Timestamps do not go back."""
-    sources = [SkewedSource(before_s) for _ in range(3)]
+    sources = [skewed(before_s) for _ in range(3)]
     with hosts(tmp_path, sources) as members:
         last = members[0].clock.now()
     for source in sources:
@@ -70,9 +72,10 @@ def test_a_restart_returns_to_the_os_clocks(tmp_path: Path, before_s: int, after
 
 
 @needs_pages
+@pytest.mark.usefixtures("virtual_time")
 def test_a_restart_after_a_step_back(tmp_path: Path) -> None:
     """Hosts that all restart while their timestamps are still ahead accept each other's timestamps."""
-    sources = [SkewedSource(50) for _ in range(3)]
+    sources = [skewed(50) for _ in range(3)]
     with hosts(tmp_path, sources, auto_step=True, round=0.02) as members:
         for source in sources:
             source.set_wall(-50)
@@ -94,6 +97,7 @@ def test_the_end_of_another_member(tmp_path: Path) -> None:
             Flock(page=tmp_path / "page")
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_a_stale_list_of_peers(monkeypatch: pytest.MonkeyPatch) -> None:
     """A callable whose peers do not answer is called again long before ``resolve_every`` has passed."""
     monkeypatch.setattr("flocktime.flock._threads._EMPTY_RETRY_S", ROUND_S)

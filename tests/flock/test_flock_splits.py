@@ -11,18 +11,19 @@ from typing import Any
 
 import pytest
 
-from flocktime.cli import move
 from flocktime.cli._shared.status_text import summary
 from flocktime.cli.main import main
 from flocktime.cli.node.output import TextOutput
-from flocktime.flock import Flock, FlockState, FlockStatus, JointStep, ReferenceStatus
+from flocktime.flock import Flock, FlockState, JointStep, ReferenceStatus
 from flocktime.flock._problems import LogSchedule, problems
-from flocktime.testing import SkewedSource
 from flocktime.web._clocks import clock_rows
 from flocktime.web._verdict import judge
 from tests.cli.statuses import ALONE, PEER
 from tests.flock.flocks import ROUND_S, introduce, status_with, together
-from tests.waiting import LIMIT_S, until
+from tests.flock.virtual_time import skewed
+from tests.waiting import until
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 NEAR = replace(PEER, name="near:1", origin=1, verdict="good", offset_us=0.0, os_clock_us=0.0)
 FAR = replace(NEAR, name="far:1", origin=2, state="joining", verdict="listening", offset_us=20e6)
@@ -42,7 +43,7 @@ AHEAD = replace(THREE, reference_us=-8e6, reference=ReferenceStatus("absent", -8
 @contextmanager
 def split_flock(count: int, ahead: int, *, are_os_clocks_right: bool) -> Iterator[list[Flock]]:
     """The first members are five minutes ahead, because their counters have jumped or their OS clocks were always wrong."""
-    sources = [SkewedSource(300 if at < ahead and not are_os_clocks_right else 0) for at in range(count)]
+    sources = [skewed(300 if at < ahead and not are_os_clocks_right else 0) for at in range(count)]
     with ExitStack() as stack:
         members = [
             stack.enter_context(Flock("127.0.0.1:0", name=f"host-{at}", source=source, round=ROUND_S, anchor=False))
@@ -57,20 +58,6 @@ def split_flock(count: int, ahead: int, *, are_os_clocks_right: bool) -> Iterato
         yield members
 
 
-@pytest.fixture
-def patient_command(monkeypatch: pytest.MonkeyPatch) -> None:
-    """``flocktime move`` listens until it has measured every listed member, because a paused member would hide the split."""
-    listen = move._listen
-
-    def listen_to_all(observer: Flock, round_s: float) -> FlockStatus:
-        listen(observer, round_s)
-        return status_with(observer, lambda status: all(peer.offset_us is not None for peer in status.peers))
-
-    monkeypatch.setattr(move, "_listen", listen_to_all)
-    monkeypatch.setattr(move, "_MAX_ROUNDS", LIMIT_S / ROUND_S)
-
-
-@pytest.mark.usefixtures("patient_command")
 @pytest.mark.parametrize(("count", "ahead", "are_os_clocks_right"), [(2, 1, True), (3, 1, True), (4, 2, False)])
 def test_both_sides_report_a_split(
     count: int,

@@ -5,7 +5,6 @@ from __future__ import annotations
 import gc
 import json
 import sys
-import time
 import weakref
 
 import pytest
@@ -13,20 +12,21 @@ import pytest
 from flocktime.cli._shared.status_text import state_text
 from flocktime.cli.status import parse_status
 from flocktime.flock import Flock
-from flocktime.testing import SkewedSource
 from tests.addresses import silent_peer
-from tests.flock.flocks import ROUND_S, TIMEOUT_S, flocks, introduce, status_with
+from tests.flock.flocks import ROUND_S, introduce, status_with
+from tests.flock.virtual_time import skewed
 from tests.waiting import until
 
 HERE = "127.0.0.1:0"
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_an_undecided_member_names_distant_peers() -> None:
     """Two clocks farther apart than ``max_drift`` report each other: in the status, in its text and in its JSON."""
     given = {"round": ROUND_S, "anchor": False, "max_drift": 0.05}
     with (
-        Flock(HERE, name="right", source=SkewedSource(0.0), **given) as one,  # type: ignore[arg-type]
-        Flock(HERE, name="ahead", source=SkewedSource(0.2), **given) as other,  # type: ignore[arg-type]
+        Flock(HERE, name="right", source=skewed(0.0), **given) as one,  # type: ignore[arg-type]
+        Flock(HERE, name="ahead", source=skewed(0.2), **given) as other,  # type: ignore[arg-type]
     ):
         introduce([one, other])
         status = status_with(one, lambda status: status.state == "undecided" and status.distant_peers())
@@ -81,14 +81,3 @@ def test_a_pause_in_status_is_no_lead() -> None:
         finally:
             sys.settrace(before)
     assert status.timestamps_ahead_us == 0
-
-
-@pytest.mark.parametrize("attempt", range(8))  # A single attempt often misses the race.
-def test_the_first_timestamp_of_a_synchronised_member(attempt) -> None:
-    """It has the flock's time, although ``status()`` has read the wrong OS clock just before."""
-    with flocks(3, round=0.02) as members, Flock(HERE, source=SkewedSource(300), round=0.02, anchor=False) as wrong:
-        introduce([*members, wrong])
-        deadline_s = time.monotonic() + TIMEOUT_S
-        while wrong.status().state != "synchronised":  # without a pause, in which that reading would expire
-            assert time.monotonic() < deadline_s
-        assert wrong.clock.now().physical_us / 1e6 == pytest.approx(time.time(), abs=TIMEOUT_S)

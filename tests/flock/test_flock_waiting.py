@@ -63,6 +63,7 @@ def test_waits_use_no_thread() -> None:
         asyncio.run(scenario(flock))
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_wait_ready() -> None:
     """It returns when the member is synchronised, and at once from then on."""
 

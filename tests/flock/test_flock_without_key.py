@@ -46,6 +46,7 @@ def test_all_forms_of_loopback(address):
     assert is_loopback(address)
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_a_flock_without_a_key_upgrades_one_by_one():
     """With ``key=False``, a member joins members that have no key."""
     with flocks(3) as members:

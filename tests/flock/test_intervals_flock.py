@@ -4,11 +4,15 @@ from __future__ import annotations
 
 from contextlib import ExitStack
 
+import pytest
+
 from flocktime.flock import Flock
-from flocktime.testing import SkewedSource
 from tests.flock.flocks import ROUND_S, introduce, together
+from tests.flock.virtual_time import skewed
 from tests.stamps import interval_with_true_time
 from tests.waiting import until
+
+pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
 def test_the_interval_of_a_flock_contains_true_time() -> None:
@@ -21,7 +25,7 @@ def test_the_interval_of_a_flock_contains_true_time() -> None:
                     name=f"member-{place}",
                     round=ROUND_S,
                     anchor=0.02 if place < 3 else False,
-                    source=SkewedSource(offset_s, ppm),
+                    source=skewed(offset_s, ppm),
                 )
             )
             for place, (offset_s, ppm) in enumerate(
@@ -43,7 +47,7 @@ def test_a_flock_without_utc() -> None:
     with ExitStack() as stack:
         given = {"round": ROUND_S, "anchor": False}
         members = [
-            stack.enter_context(Flock("127.0.0.1:0", source=SkewedSource(place / 1000), **given))  # type: ignore[arg-type]
+            stack.enter_context(Flock("127.0.0.1:0", source=skewed(place / 1000), **given))  # type: ignore[arg-type]
             for place in range(4)
         ]
         introduce(members)
@@ -55,7 +59,7 @@ def test_a_flock_without_utc() -> None:
 def test_a_flock_without_utc_has_the_bound_of_its_source() -> None:
     """Without an anchor, a synchronised member's clock still has the error bound that its own source states."""
     with ExitStack() as stack:
-        sources = [SkewedSource() for _ in range(4)]
+        sources = [skewed() for _ in range(4)]
         members = [stack.enter_context(Flock("127.0.0.1:0", source=s, round=ROUND_S, anchor=False)) for s in sources]
         introduce(members)
         together(members)
