@@ -10,8 +10,8 @@ aarch64() {
   install_aarch64_python
   install_wheel aarch64-unknown-linux-gnu aarch64-manylinux2014 "$aarch64_root/usr/lib/python3/dist-packages"
   # qemu-user 7 crashes if a process with threads forks, and the child starts a thread. The real kernel runs these tests.
-  try_python aarch64 "$aarch64_python" --deselect tests/flock/test_flock_lifecycle.py::test_a_flock_in_a_forked_child \
-    --deselect 'tests/flock/test_flock_workers.py::test_the_log_may_use_the_same_clock[buffer]'
+  try_python aarch64 "$aarch64_python" --deselect tests/flock/processes/test_flock_children.py::test_a_flock_in_a_forked_child \
+    --deselect 'tests/flock/processes/test_flock_workers.py::test_the_log_may_use_the_same_clock[buffer]'
 }
 
 install_aarch64_python() {
