@@ -30,7 +30,8 @@ from flocktime.flock import Flock, ReferenceStatus
 from flocktime.flock._page_files import Report, write_report
 from tests.cli.status_server import server
 from tests.cli.statuses import FULL
-from tests.flock.flocks import TIMEOUT_S, flocks, status_with
+from tests.flock.flocks import TIMEOUT_S, flocks, together
+from tests.flock.virtual_time import virtual_time_fixture  # noqa: F401
 from tests.interpreters import Python, environment
 
 
@@ -59,13 +60,12 @@ def raw_server(sent: bytes) -> Iterator[str]:
         thread.join()
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_exit_codes(monkeypatch: pytest.MonkeyPatch, capsys: pytest.CaptureFixture[str]) -> None:
     """0 for a synchronised node, 1 for any other, 2 without an answer."""
     monkeypatch.setattr("flocktime.cli.node.server.TIMEOUT_S", TIMEOUT_S)
-    with flocks(4) as members, monkeypatch.context() as patch:
-        # On a busy machine, a member may leave this state again, so the server gets a status from that time.
-        synchronised = status_with(members[0], lambda status: status.state == "synchronised")
-        patch.setattr(Flock, "status", lambda _: synchronised)
+    with flocks(4) as members:
+        together(members)
         node = StatusServer(Address("127.0.0.1", 0), members[0])
         assert main(["status", str(node.address)]) == 0
         output = capsys.readouterr().out

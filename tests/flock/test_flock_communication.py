@@ -136,7 +136,6 @@ def test_refused_timestamps() -> None:
         assert two.clock.epoch == 2
 
 
-@pytest.mark.slow
 def test_key_rotation() -> None:
     """After each step (old and new, new and old, new) all members accept all others."""
     with flocks(4, key=OLD) as members:

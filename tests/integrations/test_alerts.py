@@ -9,10 +9,10 @@ import pytest
 
 from flocktime import Clock, DriftError, Flock
 from flocktime.flock import new_key
-from flocktime.testing import SkewedSource
 from tests.addresses import reserved_port, silent_peer
 from tests.backends import needs_compiled_backend
 from tests.flock.flocks import HOUR_S, KEY, ROUND_S, flocks, introduce, off_by, status_with
+from tests.flock.virtual_time import skewed, virtual_time_fixture  # noqa: F401
 from tests.integrations.alerting import DOWN, LONG_MINUTES, RULES, alerts, get, lasting, needs_promtool, parse, scrape
 from tests.interpreters import Python, environment, run_python
 from tests.repository import ROOT
@@ -66,6 +66,7 @@ def test_the_manual_explains_each_alert():
     assert re.findall(r"(?m)^\| `(\w+)` \|", page) == re.findall(r"alert: (\w+)", RULES.read_text(encoding="utf-8"))
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_healthy_hosts(members, start, tmp_path):
     """No alert fires for members, a monitor, host pages with and without a flock, or a plain clock."""
     scrapes = [settled(member) for member in members]
@@ -77,6 +78,7 @@ def test_healthy_hosts(members, start, tmp_path):
     assert alerts(lasting(*scrapes, scrape(Clock.open(tmp_path / "page")), scrape(Clock()))) == set()
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_a_rolling_update(members, start):
     """No alert fires while each member in turn is down for two minutes and alone for one, or afterwards."""
     minutes = [[settled(member) for member in members]]
@@ -141,6 +143,7 @@ def test_a_target_that_has_never_answered():
     assert alerts(lasting(DOWN), job="database") == set()
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_one_of_three_is_closed(members):
     """The closed member causes ``NotSynchronised``. Even if its target is gone, each peer causes ``TooFewPeers``."""
     closed = members.pop()
@@ -152,6 +155,7 @@ def test_one_of_three_is_closed(members):
         assert alerts(lasting(found)) == {"TooFewPeers"}
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_a_wrong_key(members, start):
     """A member with a wrong key causes ``MemberAlone``. A monitor never has that state, but causes ``TooFewPeers``."""
     member = start("stranger", members, key=new_key())
@@ -161,6 +165,7 @@ def test_a_wrong_key(members, start):
     assert alerts(lasting(scrape(monitor))) == {"TooFewPeers"}
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_only_monitors():
     """Monitors that hear each other, but no voter, cause ``TooFewPeers``."""
     with flocks(3, steer=False) as monitors:
@@ -168,6 +173,7 @@ def test_only_monitors():
         assert alerts(lasting(*map(scrape, monitors))) == {"TooFewPeers"}
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_two_keys(members):
     """If two keys divide six members, each half looks healthy, but causes ``KeysDiffer``. A brief mismatch does not."""
     with flocks(3, key=new_key()) as others:
@@ -182,9 +188,10 @@ def test_two_keys(members):
     assert alerts(minutes[:3] + lasting(*minutes[3])) == set()
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_a_wrong_clock(start):
     """If one of three OS clocks jumps, its host causes ``WrongClock``, and the healthy hosts cause no alert."""
-    source = SkewedSource()
+    source = skewed()
     wrong = start("wrong", source=source)
     healthy = [start("first"), start("second")]
     introduce([wrong, *healthy])
@@ -200,15 +207,17 @@ def test_a_wrong_clock(start):
     assert alerts(lasting(*(scrape_with(member, has_noticed) for member in healthy))) == set()
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_a_split(start):
     """Two members that start an hour apart cause ``FlockSplit``."""
-    pair = [start("right"), start("ahead", source=SkewedSource(HOUR_S))]
+    pair = [start("right"), start("ahead", source=skewed(HOUR_S))]
     introduce(pair)
     found = scrape_with(pair[0], lambda found: found["flocktime_split_seconds"])
     assert "FlockSplit" in alerts(lasting(found))
 
 
 @pytest.mark.parametrize("offset_s", [-HOUR_S, HOUR_S])
+@pytest.mark.usefixtures("virtual_time")
 def test_a_distant_flock(offset_s):
     """A flock that is behind or ahead of its OS clocks causes ``FlockFarFromRealTime``."""
     with off_by(offset_s) as members:
@@ -219,14 +228,14 @@ def test_a_distant_flock(offset_s):
 def test_an_accepted_wrong_time():
     """A clock that has adopted a timestamp from the future causes ``TimestampsFromTheFuture``."""
     clock = Clock(on_drift="adopt")
-    clock.update(Clock(source=SkewedSource(HOUR_S)).now())
+    clock.update(Clock(source=skewed(HOUR_S)).now())
     assert alerts(lasting(scrape(clock))) == {"TimestampsFromTheFuture"}
 
 
 def test_rejected_timestamps():
     """A clock that rejects a timestamp each minute causes ``TimestampsRefused``. Past rejections do not."""
     clock = Clock()
-    sender = Clock(source=SkewedSource(HOUR_S))
+    sender = Clock(source=skewed(HOUR_S))
     minutes = []
     for _ in range(LONG_MINUTES):
         with pytest.raises(DriftError):

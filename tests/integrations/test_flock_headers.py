@@ -17,6 +17,7 @@ from flocktime.flock import Flock, new_key
 from flocktime.integrations.headers import FLOCK_HEADER, HEADER, Received, counters, extract, inject
 from flocktime.testing import SkewedSource
 from tests.children import forked
+from tests.flock.virtual_time import skewed, virtual_time_fixture  # noqa: F401
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Iterator
@@ -73,24 +74,23 @@ def test_messages_measure_offsets(make: Make) -> None:
     assert client.status().peers[0].name == "server"
 
 
+@pytest.mark.usefixtures("virtual_time")
 def test_one_way_delays(make: Make) -> None:
     """Once the sender was measured, the true delay of each message is within the stated error, whatever the clocks show."""
-    client, server = make("client", source=SkewedSource(0.097)), make("server", source=SkewedSource(-0.097))
+    client, server = make("client", source=skewed(0.097)), make("server", source=skewed(-0.097))
     received, _ = call(client, server)
     assert (received.transit_us, received.transit_error_us) == (None, None)
     for sender, receiver in ((client, server), (server, client)) * 3:
         call(client, server)
         headers: dict[str, str] = {}
-        begin_ns = time.monotonic_ns()
         inject(sender, headers, to="the other")
-        sent_ns = time.monotonic_ns()
-        arrived_ns = time.monotonic_ns()
+        sent_ns = time.time_ns()
+        time.sleep(0.01)
+        delay_us = (time.time_ns() - sent_ns) / 1e3
         received = extract(receiver, headers)
-        end_ns = time.monotonic_ns()
         assert received.transit_us is not None
         assert received.transit_error_us is not None
-        assert received.transit_us + received.transit_error_us >= (arrived_ns - sent_ns) / 1e3
-        assert received.transit_us - received.transit_error_us <= (end_ns - begin_ns) / 1e3
+        assert abs(received.transit_us - delay_us) <= received.transit_error_us
     copy = pickle.loads(pickle.dumps(received))
     assert (copy, copy.transit_us) == (received, None)
     server.close()
