@@ -110,6 +110,12 @@ def test_an_empty_store_receives_asides(cluster, collector):
     assert store == ["bad"]
 
 
+def test_an_aside_must_be_a_function(cluster):
+    """``results`` itself raises, before it connects."""
+    with pytest.raises(TypeError, match=r"aside must be a function, .* or None .* not bool"):
+        cluster.results(MINUTES, aside=False)
+
+
 # Offsets that other versions have committed.
 
 

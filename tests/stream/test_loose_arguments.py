@@ -37,12 +37,12 @@ def test_an_empty_store_receives_asides(run):
     assert store == ["late", "late"]
 
 
-@pytest.mark.parametrize("run", [run_sync, run_async])
-@pytest.mark.parametrize("aside", [False, 0, ""])
-def test_a_falsy_value_selects_the_default_aside(run, aside, caplog):
-    """``aside=is_verbose and print`` logs the asides if ``is_verbose`` is falsy."""
-    assert [pane.value for pane in run([PUNCTUAL, LATE], aside)] == [{"n": 1}]
-    assert "Pass aside=" in caplog.text
+@pytest.mark.parametrize("run", [QUERY.run, QUERY.run_async], ids=["run", "run_async"])
+@pytest.mark.parametrize("aside", [False, True, []])
+def test_an_aside_must_be_a_function(run, aside):
+    """The call itself raises, before a record is read."""
+    with pytest.raises(TypeError, match=f"aside must be a function, .* or None .* not {type(aside).__name__}"):
+        run([PUNCTUAL, LATE], aside=aside)
 
 
 def test_finish_may_be_a_number():

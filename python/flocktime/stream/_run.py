@@ -15,6 +15,7 @@ from flocktime._process.log import logger
 from flocktime.events import EventBuffer
 from flocktime.order import in_order, in_order_async
 from flocktime.stream._definition import QueryDefinition
+from flocktime.stream._engine.asides import check_aside
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._engine.loops import is_stamped, panes, panes_async
 from flocktime.stream._saving.runs import save
@@ -137,6 +138,7 @@ class Run:
         >>> run.report().counted
         2
         """
+        check_aside(aside)
         self._check_source(records)
         return panes(self._engine, records, aside, finish)
 
@@ -157,6 +159,7 @@ class Run:
         If you store the iterator in a variable, wrap the iterator in ``contextlib.aclosing``. Put the ``aclosing`` block inside
         the ``asyncio.timeout`` block, so that the run notices the timeout.
         """
+        check_aside(aside)
         self._check_source(records)
         loop = panes_async(self._engine, records, aside, finish)
         # The run must notice at once that the caller has left the loop, but asyncio closes an abandoned generator later, in

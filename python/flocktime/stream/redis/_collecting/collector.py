@@ -14,7 +14,7 @@ from flocktime._backend import Timestamp
 from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
-from flocktime.stream._engine.asides import or_default
+from flocktime.stream._engine.asides import check_aside, or_default
 from flocktime.stream._open_windows.scanned import Scanned
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._saving.format import InvalidState
@@ -50,8 +50,7 @@ class Collector:
     def __init__(
         self, lease: Lease, checkpoints: Checkpoints, decoder: Decoder, aside: Callable[[Aside], object] | None
     ) -> None:
-        if aside is not None and not callable(aside):
-            raise TypeError(f"aside must be a function, such as print, not {type(aside).__name__}")
+        check_aside(aside)
         self._lease = lease
         self._checkpoints = checkpoints
         self._decoder = decoder
