@@ -21,7 +21,7 @@ from tests.campaigns.host_page import records
 DAY_US = 86_400_000_000
 #: A round is so long that the line cannot become stale on a busy machine.
 ROUND_NS = 60_000_000_000
-FOLLOW, LEFT_A_LINE = 1, 16
+FOLLOW, LEFT = 1, 4
 RAISES_LIMIT = 1 << 63
 
 

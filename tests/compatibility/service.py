@@ -17,6 +17,7 @@ from flocktime.integrations.headers import extract, inject
 from flocktime.order import Ordered, VersionVector
 from flocktime.stream.redis import Writer, results
 from flocktime.testing import ManualSource, SkewedSource
+from tests.compatibility import scan_job
 from tests.redis_streams.server import connect
 
 ROUND_S = 0.1
@@ -95,6 +96,13 @@ class Service:
     def follow(self, url: str, database: str) -> None:
         """Store the panes up to the next bad entry."""
         fs.Table(database, "results").follow(_until_a_bad_entry(url))
+
+    def collect_scan(self, url: str) -> list[Any]:
+        """The keys and values of a scan's panes up to the next bad entry."""
+        return [(pane.key, pane.value) for pane in _until_a_bad_entry(url, scan_job.QUERY, classes=scan_job.CLASSES)]
+
+    def follow_scan(self, url: str, database: str) -> None:
+        fs.Table(database, "results").follow(_until_a_bad_entry(url, scan_job.QUERY, classes=scan_job.CLASSES))
 
 
 def _until_a_bad_entry(url: str, query: fs.Query = QUERY, **options: Any) -> Iterator[fs.Pane]:

@@ -30,15 +30,9 @@ VALUE = {
 #: The tables of ``write_results``.
 WRITTEN = "on_redis", "on_kafka", "own", "batch"
 #: The tables of ``follow_both``.
-FOLLOWED = "on_redis", "on_kafka", "flocktime_progress", "flocktime_checkpoints"
+FOLLOWED = "on_redis", "on_kafka", "flocktime_progress", "flocktime_checkpoints", "flocktime_asides"
 #: The JSON keys that were added since the latest recording. The previous release ignores them.
-ADDED_KEYS = "columns", "rewind", "open_batch", "old_rows_from_ms", "old_rows_until_ms", "progress_oid", "latest_rows"
-
-
-def load(database, folder):
-    """Execute a release's dump."""
-    for statement in (folder / f"{database.kind}.sql").read_text("utf-8").split(";\n"):
-        database.sql(statement)
+ADDED_KEYS = ()
 
 
 def drop(database, tables):
@@ -105,7 +99,7 @@ def progress_in(database):
         ]
         for row in rows:
             if details := row.get("details"):
-                row["details"] = _without_added_keys(details) | {"table_oid": 0}
+                row["details"] = _without_added_keys(details) | {"table_oid": 0, "progress_oid": 0}
             if position := row.get("position"):
                 row["position"] = _without_added_keys(position)
         found[name] = columns, rows

@@ -23,14 +23,13 @@ from flocktime import Clock, Flock, Timestamp
 from flocktime.cli.main import main
 from flocktime.integrations.headers import extract
 from flocktime.order import VersionVector
-from flocktime.stream.redis._scripts import RESENT
 from flocktime.testing import ManualSource
 from tests.backends import needs_compiled_backend
 from tests.campaigns.host_page import records
 from tests.cli.status_server import server
-from tests.compatibility import kafka_job, page_layout
+from tests.compatibility import kafka_job, page_layout, pipelines, scan_job
 from tests.compatibility.examples import examples_in, previous_documents, run_examples, without_lines
-from tests.compatibility.page_layout import DAY_US, FOLLOW, LEFT_A_LINE, RAISES_LIMIT
+from tests.compatibility.page_layout import DAY_US, FOLLOW, LEFT, RAISES_LIMIT
 from tests.compatibility.record_flocks import AFTER
 from tests.compatibility.redis_job import START_MS
 from tests.compatibility.releases import PREVIOUS, latest_readings
@@ -212,18 +211,25 @@ def test_redis_checkpoint_with_classes(first: Version, second: Version, start: S
 
 
 @pytest.mark.skipif(PROGRAM is None, reason="redis-server is not installed")
-def test_the_previous_collector_reads_resent_entries(start: Start) -> None:
-    """Neither the mark of an entry nor a stored retention disturbs it."""
-    with Server() as redis:
-        redis.client.xgroup_create("events", "flocktime:steps", "0", mkstream=True)
-        redis.client.xgroup_createconsumer("events", "flocktime:steps", "retention-ms:60000")
-        for step, mark in (10, {}), (11, {RESENT: "1"}), (100, {}):
-            time_ms = START_MS + 1000 * step
-            fields = {"flocktime": str(Timestamp(1000 * time_ms)), "json": json.dumps({"step": step, "version": 1})}
-            redis.client.xadd("events", fields | mark, id=f"{time_ms}-0")
-        redis.client.xadd("events", {"json": "bad"})
-        [value] = start("previous").call("collect", redis.url)
-    assert value["steps"] == [10, 11]
+@pytest.mark.parametrize("has_table", [False, True], ids=["results", "follow"])
+@in_both_directions
+def test_redis_scan(first: Version, second: Version, has_table: bool, start: Start, tmp_path: Path) -> None:
+    """One version continues each kind of state that the other version has saved, and hands the states back."""
+    events = [event for event in scan_job.BEFORE + scan_job.AFTER if event["cents"] is not None]
+    turns = (first, range(42)), (second, range(42, 70)), (first, range(70, 501))
+    outputs = []
+    with Server() as redis, in_sqlite(tmp_path) as database:
+        for version, seconds in turns:
+            pipelines.send(redis.client, [event for event in events + scan_job.CLOSING if event["arrival"] in seconds])
+            redis.client.xadd("events", {"json": "bad"})
+            if has_table:
+                start(version).call("follow_scan", redis.url, database.url)
+            else:
+                outputs += start(version).call("collect_scan", redis.url)
+            redis.client.xtrim("events", 0, approximate=False)
+        if has_table:
+            outputs = [(json.loads(key), value) for key, value in database.rows()]
+    assert scan_job.outputs_in(outputs) == scan_job.plain_loop(events)
 
 
 @pytest.fixture
@@ -240,7 +246,7 @@ def on_redis(postgres: str, tmp_path: Path, rng: Random) -> Iterator[Deployment]
 
 @pytest.mark.parametrize("may_create_tables", [True, False])
 def test_an_upgrade_loses_no_event(on_redis: Deployment, may_create_tables: bool) -> None:
-    """Each event is counted or kept. If the new collector is refused, the old collector keeps running."""
+    """Each event is counted or kept, also if a migration has created the tables."""
     upgrade(on_redis, may_create_tables=may_create_tables)
 
 
@@ -310,7 +316,7 @@ def test_recorded_headers() -> None:
         pytest.param(FOLLOW, DAY_US, ("synchronised", False), id="ordinary limit"),
         pytest.param(FOLLOW, DAY_US | RAISES_LIMIT, ("synchronised", True), id="raised limit"),
         pytest.param(FOLLOW, 1_000_000 | RAISES_LIMIT, ("synchronised", False), id="beyond a raised limit"),
-        pytest.param(FOLLOW | LEFT_A_LINE, DAY_US | RAISES_LIMIT, ("detached", True), id="the publisher has left"),
+        pytest.param(FOLLOW | LEFT, DAY_US | RAISES_LIMIT, ("detached", True), id="the publisher has left"),
     ],
 )
 def test_steering_records(flags: int, limit: int, expected: tuple[str, bool]) -> None:

@@ -13,6 +13,7 @@ import pytest
 from flocktime import Timestamp
 from flocktime.stream._table import progress
 from tests.compatibility import kafka_job, table_jobs
+from tests.compatibility.dumps import load_tables
 from tests.compatibility.redis_job import QUERY, START_MS, STREAMS, restore, write
 from tests.compatibility.releases import name_of, stored_files
 from tests.redis_streams.collecting import Collector
@@ -111,7 +112,7 @@ def test_writes_the_keys_of_the_previous_release(client, stream):
 @pytest.mark.parametrize("folder", stored_files("result_tables"), ids=name_of)
 def test_result_tables(database, folder):  # noqa: F811
     """A repeat finds each recorded row, and a new table has the recorded columns and rows."""
-    table_jobs.load(database, folder)
+    load_tables(database, folder)
     recorded = table_jobs.results_in(database)
     table_jobs.write_results(database.url)
     assert table_jobs.results_in(database) == recorded
@@ -127,7 +128,7 @@ def test_follow_continues(database, client, folder):  # noqa: F811
     marks = json.loads((folder / "marks.json").read_text())
     assert table_jobs.follow_both(database.url, client)["redis"] == marks["redis"]
     table_jobs.drop(database, table_jobs.FOLLOWED)
-    table_jobs.load(database, folder)
+    load_tables(database, folder)
     client.xtrim("events", 0, approximate=False)
     table_jobs.follow_redis(database.url, client, 100, 130)
     table_jobs.follow_kafka(database.url, kafka_job.Broker(marks["kafka"]))
@@ -143,5 +144,5 @@ def test_follow_writes_the_tables_of_the_previous_release(database, client):  # 
     assert table_jobs.follow_both(database.url, client) == json.loads((folder / "marks.json").read_text())
     written = table_jobs.progress_in(database)
     table_jobs.drop(database, table_jobs.FOLLOWED)
-    table_jobs.load(database, folder)
+    load_tables(database, folder)
     assert written == table_jobs.progress_in(database)

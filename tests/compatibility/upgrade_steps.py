@@ -21,19 +21,4 @@ class Step(NamedTuple):
     new: str
 
 
-STEPS: list[Step] = [
-    Step("Pass `max_wait=30`", "docs/guide/order.md", "CausalBuffer()", "CausalBuffer(max_wait=30)"),
-    Step(
-        "Pass `max_wait=30`",
-        "examples/order/README.md",
-        "applied=applied, max_backlog_wait",
-        "applied=applied, max_wait=30, max_backlog_wait",
-    ),
-    Step(
-        "Pass `private_only=True`",
-        "examples/integrations/README.md",
-        "LivePage(flock, feed)",
-        "LivePage(flock, feed, private_only=True)",
-    ),
-    Step("Expect exact totals", "docs/guide/pipeline-queries.md", "19990.000000000135", "19990.0"),
-]
+STEPS: list[Step] = []

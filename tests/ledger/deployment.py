@@ -1,7 +1,6 @@
 """Collector processes on PostgreSQL and a real source, and the scenarios that both sources run."""
 
 import json
-import re
 import signal
 from contextlib import ExitStack
 
@@ -9,7 +8,7 @@ import psycopg
 
 from tests.compatibility.versions import started
 from tests.ledger.events import Events
-from tests.ledger.judging import Ledger, ids_in, kept_in
+from tests.ledger.judging import Ledger, kept_in
 from tests.tables.operating import NUMERIC, migrate
 from tests.waiting import LIMIT_S, until
 
@@ -24,21 +23,15 @@ class Deployment(ExitStack):
         self.random = random
         self.url = database.url
         self.log = folder / "collectors.log"
-        self._journal = folder / "asides.jsonl"
-        self._journal.touch()
         self._events = Events(random, source.start_ms)
         self._running = []
 
-    def launch(self, version="current"):
-        """Start a collector. The previous release writes its asides to a journal."""
-        journal = str(self._journal) if version == "previous" else None
-        arguments = json.dumps({"database": self.url, "source": self.source.arguments, "journal": journal})
-        with self.log.open("a") as output:
-            return self.enter_context(started(version, "tests.ledger.job", arguments, stdout=output, stderr=output))
-
     def start(self, version="current"):
         """Start a collector, and wait until it works or stands by."""
-        self._running.append(self.launch(version))
+        arguments = json.dumps({"database": self.url, "source": self.source.arguments})
+        with self.log.open("a") as output:
+            job = started(version, "tests.ledger.job", arguments, stdout=output, stderr=output)
+            self._running.append(self.enter_context(job))
         self.working()
         return self._running[-1]
 
@@ -74,11 +67,7 @@ class Deployment(ExitStack):
         self._until(lambda: not self.database.sql("SELECT 1 FROM results WHERE kind = 'early'"))
         while self._running:  # A collector stores its remaining output when it stops.
             self.end(self._running[0])
-        Ledger(self.database, self._events.all, self.journal()).check_exact()
-
-    def journal(self):
-        lines = map(json.loads, self._journal.read_text().splitlines())
-        return [(event, reason) for record, reason in lines for event in ids_in(record)]
+        Ledger(self.database, self._events.all).check_exact()
 
     def _until(self, condition):
         def has_ended():
@@ -128,12 +117,9 @@ def upgrade(deployment, *, may_create_tables):
     database = deployment.database
     if not may_create_tables:
         deployment.url = migrate(database, NUMERIC)
-        database.sql("DROP TABLE flocktime_asides")
     collector = deployment.start("previous")
     deployment.send()
     deployment.catch_up()
-    if not may_create_tables:
-        _be_refused(deployment)
     for version, how in ("current", signal.SIGTERM), ("previous", signal.SIGKILL), ("current", signal.SIGKILL):
         successor = deployment.start(version)
         deployment.send()
@@ -142,14 +128,4 @@ def upgrade(deployment, *, may_create_tables):
         deployment.catch_up()
         collector = successor
     deployment.check_ledger()
-    assert deployment.journal()
     assert kept_in(database)
-
-
-def _be_refused(deployment):
-    """The new collector ends, and the old collector keeps working. An administrator then runs the error's statement."""
-    assert deployment.launch().wait(LIMIT_S) == 1
-    deployment.send()
-    deployment.catch_up()
-    deployment.database.sql(re.search("An administrator can run this.*?: (.*)", deployment.log.read_text())[1])
-    deployment.database.sql("GRANT SELECT, INSERT, UPDATE, DELETE ON flocktime_asides TO collector")

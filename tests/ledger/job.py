@@ -3,9 +3,7 @@
 import json
 import os
 import sys
-from functools import partial
 from importlib import import_module
-from pathlib import Path
 from unittest.mock import patch
 
 import flocktime.stream as fs
@@ -15,25 +13,19 @@ from tests.ledger.events import query
 QUERY = query(fs.Tumbling(5), early=fs.Count(2))
 
 
-def write_aside(path, aside):
-    with Path(path).open("a") as file:
-        print(json.dumps([ascii(aside.record), aside.reason]), file=file)
-
-
-def collect(database, source, journal):
-    """Follow until SIGTERM. If ``journal`` is a path, append the asides to that file, as users of 0.14.0 had to."""
-    options = {"aside": partial(write_aside, journal)} if journal else {}
+def collect(database, source):
+    """Follow until SIGTERM."""
     if "topic" in source:
         from flocktime.stream.kafka import results
 
-        panes = results(QUERY, source["config"], source["topic"], **options)
+        panes = results(QUERY, source["config"], source["topic"])
     else:
         from flocktime.stream.redis import results
         from tests.redis_streams.server import connect
 
         client = connect(source["url"], client_name=str(os.getpid()))
         chosen = import_module("tests.ledger.scanning").QUERY if source.get("is_scan") else QUERY
-        panes = results(chosen, client, "events", name="ledger", retention=None, **options)
+        panes = results(chosen, client, "events", name="ledger", retention=None)
     fs.Table(database, "results").follow(panes)
 
 

@@ -17,13 +17,11 @@ def kept_in(database):
 
 
 class Ledger:
-    """``also_kept`` contains the id and the reason of each event that an ``aside`` function has received."""
-
-    def __init__(self, database, events, also_kept=()):
+    def __init__(self, database, events):
         self._fates = {event.id: event.fate for event in events}
         self._counted = Counter(event for _, value in database.rows() for event in value["ids"])
         in_table = kept_in(database)
-        self.reasons = dict([*in_table, *also_kept])
+        self.reasons = dict(in_table)
         self.lost = self._fates.keys() - self._counted.keys() - self.reasons.keys()
         self.both = self._counted.keys() & self.reasons.keys()
         self.counted_twice = _repeated(self._counted)
