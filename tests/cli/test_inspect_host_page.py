@@ -159,16 +159,11 @@ def test_a_page_without_memory() -> None:
 
 
 def test_a_page_that_has_not_been_migrated() -> None:
-    """Its header and records are shown. It is a problem only while ``Clock.open`` refuses it, which is until the next reboot."""
+    """Its header and records are shown. Its fourth block is not a problem, because ``Clock.open`` removes that block."""
     content = pages.page() + struct.pack("=3Q", 1 << 32, 2, 1).ljust(4096, b"\0")
-    restarted = _shown(None, Moment(NOW.wall_us, NOW.raw_ns, "0" * 32), content)
-    assert restarted == _shown(None) | {"bytes": 16384}
-    assert restarted["problems"] == []
-    for boot in (f"{1 << 96 | 2:032x}", ""):
-        shown = _shown(None, Moment(NOW.wall_us, NOW.raw_ns, boot), content)
-        assert shown["records"] == restarted["records"]
-        (problem,) = shown["problems"]
-        assert "truncate --size 12288" in problem
+    shown = _shown(None, content=content)
+    assert shown == _shown(None) | {"bytes": 16384}
+    assert shown["problems"] == []
 
 
 def test_other_files(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:

@@ -135,7 +135,6 @@ fn refused(py: Python<'_>, path: &Path, fault: &Fault) -> PyErr {
     let (why, what, number) = match fault {
         Fault::Os { what, error } => ("os", *what, i64::from(error.raw_os_error().unwrap_or(0))),
         Fault::Size { found } => ("size", "", i64::try_from(*found).unwrap_or(i64::MAX)),
-        Fault::Unmigrated => ("unmigrated", "", 0),
         Fault::Foreign => ("foreign", "", 0),
         Fault::Version { found } => ("version", "", i64::from(*found)),
         Fault::Damaged { what } => ("damaged", *what, 0),

@@ -10,8 +10,6 @@ pub enum Fault {
     Os { what: &'static str, error: io::Error },
     /// The file has `found` bytes, which is not the size of a page.
     Size { found: u64 },
-    /// The page has 16,384 bytes, and cannot be migrated, because other processes may be using its fourth block.
-    Unmigrated,
     /// The file is not a page.
     Foreign,
     /// The page was written by a later version of flocktime. `found` is the major version of its format.

@@ -50,15 +50,19 @@ fn a_block_of_an_earlier_boot_is_removed() {
     assert_eq!((host.found(), content(&host).len() as u64), (Found::Restarted, SIZE));
 }
 
-/// A block of this boot may be in use, so the page is refused and unchanged. It opens once the block has been removed by hand, which
-/// is also what a process leaves if it dies right after the migration.
+/// The migration needs no reboot.
 #[test]
-fn a_block_of_this_boot_is_refused() {
+fn a_block_of_this_boot_is_removed() {
     let (host, last) = host_with_block_of(this_boot());
-    let before = content(&host);
-    assert!(matches!(host.fault(), Fault::Unmigrated));
-    assert_eq!(content(&host), before);
+    let next = host.open().now().expect("a timestamp");
+    assert!(next > last && next.node() == last.node(), "{next} after {last}");
+    assert_eq!(content(&host).len() as u64, SIZE);
+}
 
+/// A process may die right after it has removed the block. The page then still continues after its timestamps.
+#[test]
+fn an_interrupted_migration_keeps_the_order() {
+    let (host, last) = host_with_block_of(EARLIER_BOOT);
     page(&host).set_len(SIZE).expect("it is shorter");
     let next = host.open().now().expect("a timestamp");
     assert!(next > last && next.node() == last.node(), "{next} after {last}");
@@ -75,7 +79,7 @@ fn a_restored_page_is_still_recognised() {
     assert_eq!(host.found(), Found::Restored);
 }
 
-/// A process of 0.14.0 locks the file before it begins to use the block. Meanwhile the block is not removed.
+/// While another process has locked the file, for example to migrate it, the block is not removed.
 #[test]
 fn a_locked_file_is_not_migrated() {
     let (host, _) = host_with_block_of(EARLIER_BOOT);

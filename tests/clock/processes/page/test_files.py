@@ -15,7 +15,6 @@ import struct
 import time
 from collections.abc import Callable
 from pathlib import Path
-from uuid import UUID
 
 import pytest
 
@@ -83,18 +82,6 @@ def test_a_file_of_another_length(length: int, complaint: str, page: Path, tmp_p
     assert "Remove the file" in message
     assert "only if the OS clock is past them" in message
     assert page.stat().st_size == length
-
-
-def test_a_page_that_cannot_be_migrated_yet(page: Path, tmp_path: Path) -> None:
-    """A page of 16,384 bytes that was used since the last reboot is refused, with a remedy that keeps its node id."""
-    _used(tmp_path, page)
-    boot = UUID(Path("/proc/sys/kernel/random/boot_id").read_text().strip()).int
-    with page.open("ab") as file:
-        file.write(struct.pack("=2Q", *divmod(boot, 2**64)).ljust(4096, b"\0"))
-    reason, number, message = _refused(page)
-    assert (reason, number, page.stat().st_size) == ("unmigrated", None, 16384)
-    assert "truncate --size 12288" in message
-    assert "Remove the file" not in message
 
 
 def test_a_foreign_file(page: Path) -> None:
