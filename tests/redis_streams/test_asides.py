@@ -113,7 +113,7 @@ def test_each_failed_result_has_a_row_without_a_record(client, database, follow)
 
 @only_sqlite
 def test_the_asides_in_a_loops_checkpoint_are_stored(client, database, source, follow):
-    """A collector with an ``aside`` function, or of version 0.14.0, saves the asides that it has not delivered yet."""
+    """A collector with an ``aside`` function saves the asides that it has not delivered yet."""
     send(client, 0, cents=1)
     send(client, 1, count=2, amount=5)
     with pytest.raises(ZeroDivisionError):

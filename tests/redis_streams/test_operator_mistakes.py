@@ -101,7 +101,7 @@ def test_a_session_that_now_starts_earlier_replaces_its_old_row(client, database
 
 @only_sqlite
 def test_an_open_window_gets_the_revision_of_its_new_pane(client, database, follow):
-    """So a collector that compares only revisions, as 0.14.0 does, can continue the table."""
+    """The old row's greater revision is replaced too, so it cannot hide the window's later panes."""
     add(client, 0)
     follow(query=counting(1))
     delete_progress(database)

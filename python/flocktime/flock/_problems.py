@@ -48,7 +48,7 @@ _REFUSED: Final = {
     "version": "with an unsupported packet version",
     "malformed": "malformed",
 }
-_REMEDY: Final = "All members need the same keys, and flocktime 0.14.0 or later"
+_REMEDY: Final = "All members need the same keys, and equal or consecutive releases of flocktime"
 _CHECK_NETWORK: Final = "Check that the peers run, and the network, firewalls and keys"
 #: Why a flock does not follow a reference that is far, by ``ReferenceStatus.hold``.
 _HOLDS: Final = {

@@ -52,7 +52,7 @@ proptest! {
         let keyring = if keyed { ring(&[7, 8]) } else { Keyring::default() };
         let mut bytes = encode(&packet).unwrap();
         prop_assert_eq!(decode(&bytes), Ok(packet));
-        prop_assert_eq!(bytes[135] & 0b1100_0110, 0, "these flags would keep a member of 0.14.0 from stepping");
+        prop_assert_eq!(bytes[135] & 0b1100_0110, 0, "the unused flags are written as 0");
         keyring.seal(&mut bytes);
         let text = to_text(&bytes);
         let has_step = packet.tether.announcement.is_some();
