@@ -58,6 +58,9 @@ def _install(page: str) -> None:
     for environment in sorted({job.environment for job in PAGES[page].values()}):
         _say(f"install: Python {environment.name} and this tree")
         environments.install(environment)
+    if page in ("state", "engines"):
+        _say("install: Bytewax")
+        environments.install_bytewax()
     if page in ("distance", "engines"):
         _say("install: Apache Kafka")
         environments.install_kafka()

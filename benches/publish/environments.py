@@ -7,12 +7,10 @@ import shutil
 import subprocess
 import sys
 from pathlib import Path
-from typing import TYPE_CHECKING
 
-if TYPE_CHECKING:
-    from benches.publish.plan import Environment, Job
+from benches.publish.plan import BYTEWAX, Environment, Job
 
-__all__ = ["PublishError", "check_machine", "install", "install_kafka", "output_of"]
+__all__ = ["PublishError", "check_machine", "install", "install_bytewax", "install_kafka", "output_of"]
 
 ROOT = Path(__file__).parents[2]
 HOME = ROOT / ".check/publish"
@@ -53,17 +51,15 @@ def check_machine(page: str) -> None:
 
 def install(environment: Environment) -> None:
     """Create or update an environment, and install an optimised build of this tree into it."""
-    prefix = HOME / environment.name
-    if not (prefix / "bin/pip").exists():
-        create = ["micromamba", "create", "--quiet", "--yes", "--channel", "conda-forge", "--prefix", str(prefix)]
-        _run([*create, *environment.from_conda, "pip"])
-    pip = [_python(environment), "-m", "pip", "install", "--quiet", "--root-user-action=ignore", "--no-warn-conflicts"]
-    for file in environment.requirements:
-        _run([*pip, "--requirement", f"benches/{file}"])
-    # The engines need Python 3.12, which flocktime does not support.
-    this_tree = ["--force-reinstall", "--no-deps", "--ignore-requires-python", "."]
+    _create(environment)
     # With a shared folder, Cargo would compile the binding again for each interpreter in each run.
-    _run([*pip, *this_tree], CARGO_TARGET_DIR=str(prefix / "target"))
+    target = HOME / environment.name / "target"
+    _pip_install(environment, "--force-reinstall", "--no-deps", ".", CARGO_TARGET_DIR=str(target))
+
+
+def install_bytewax() -> None:
+    """Create or update the environment of Bytewax, which does not contain flocktime."""
+    _create(BYTEWAX)
 
 
 def install_kafka() -> None:
@@ -74,10 +70,24 @@ def install_kafka() -> None:
 
 def output_of(job: Job) -> str:
     """Run a job, and return the JSON that it has printed."""
-    variables = {"KAFKA_JARS": str(KAFKA_JARS)}
+    variables = {"KAFKA_JARS": str(KAFKA_JARS), "BYTEWAX_PYTHON": _python(BYTEWAX)}
     if "python-freethreading" in job.environment.from_conda:
         variables["PYTHON_GIL"] = "0"  # Otherwise importing c-uuid-v7 would enable the GIL.
     return _run([_python(job.environment), "-m", *job.command.split(), "--json"], **variables)
+
+
+def _create(environment: Environment) -> None:
+    prefix = HOME / environment.name
+    if not (prefix / "bin/pip").exists():
+        create = ["micromamba", "create", "--quiet", "--yes", "--channel", "conda-forge", "--prefix", str(prefix)]
+        _run([*create, *environment.from_conda, "pip"])
+    for file in environment.requirements:
+        _pip_install(environment, "--requirement", f"benches/{file}")
+
+
+def _pip_install(environment: Environment, *arguments: str, **variables: str) -> None:
+    options = ["--quiet", "--root-user-action=ignore", "--no-warn-conflicts"]
+    _run([_python(environment), "-m", "pip", "install", *options, *arguments], **variables)
 
 
 def _python(environment: Environment) -> str:

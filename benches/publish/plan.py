@@ -4,7 +4,7 @@ from __future__ import annotations
 
 from typing import NamedTuple
 
-__all__ = ["PAGES", "Environment", "Job", "published"]
+__all__ = ["BYTEWAX", "PAGES", "Environment", "Job", "published"]
 
 
 class Environment(NamedTuple):
@@ -33,8 +33,10 @@ class Job(NamedTuple):
 #: c-uuid-v7 has no wheels for Python 3.15.
 GIL = Environment("3.14", ("python=3.14", "python-gil"), ("publish/requirements.txt",))
 FREE_THREADED = Environment("3.14t", ("python=3.14", "python-freethreading"), ("comparison/requirements.txt",))
-#: Bytewax has no wheels for a later Python.
-ENGINES = Environment("3.12", ("python=3.12",), ("comparison/engines.txt", "comparison/engines-kafka.txt"))
+#: Pathway needs a version of PyArrow that has no wheels for Python 3.15.
+ENGINES = Environment("3.14-engines", GIL.from_conda, ("comparison/engines.txt", "comparison/engines-kafka.txt"))
+#: Bytewax has no wheels for a later Python. No job runs here, but the jobs of ``ENGINES`` start Bytewax's processes here.
+BYTEWAX = Environment("3.12-bytewax", ("python=3.12",), ("comparison/bytewax.txt", "comparison/engines-kafka.txt"))
 
 #: The jobs of each page, by the name under which the tables in ``tools/manual/figures`` find their records.
 PAGES = {

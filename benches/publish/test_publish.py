@@ -20,7 +20,7 @@ def copy(tmp_path, monkeypatch):
     shutil.copy(runs.ROOT / "docs/reference/stream-engines.md", tmp_path / "docs/reference")
     monkeypatch.setattr(runs, "RESULTS", tmp_path / "results")
     monkeypatch.setattr(figures, "ROOT", tmp_path)
-    for step in ("check_machine", "install", "install_kafka"):
+    for step in ("check_machine", "install", "install_bytewax", "install_kafka"):
         monkeypatch.setattr(environments, step, lambda *_: None)
     return tmp_path
 

@@ -15,7 +15,7 @@ from typing import TYPE_CHECKING
 
 from benches.common import command
 from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS, SHAPES
-from benches.comparison.pins import check_engines
+from benches.comparison.pins import check_bytewax, check_engines
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
 
@@ -95,6 +95,8 @@ def _check_environment(engines: list[str]) -> None:
         raise HarnessError("KAFKA_JARS is not set: run ./check kafka, and set it to .check/kafka")
     if any(engine in PEERS for engine in engines):
         check_engines()
+    if "bytewax" in engines:
+        check_bytewax()
 
 
 def _take_turns(backlog: Backlog, shape: str, engines: list[str], turns: int) -> dict[str, list[Cost]]:

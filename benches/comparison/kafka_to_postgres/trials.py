@@ -3,6 +3,7 @@
 from __future__ import annotations
 
 import os
+import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
@@ -20,6 +21,7 @@ from benches.comparison.kafka_to_postgres.workload import (
     make_markers,
     make_readings,
 )
+from benches.comparison.pins import bytewax_python
 from psycopg import Connection
 from psycopg.errors import UndefinedTable
 from tests.campaigns.common.processes import ChildProcess, HarnessError, cpu_ns
@@ -109,7 +111,8 @@ def _an_hour_ago_ms() -> int:
 @contextmanager
 def collecting(job: Job) -> Iterator[ChildProcess]:
     """Start a collector that is named after its engine, and end it with SIGKILL."""
-    collector = ChildProcess(job.engine, Job.__module__, job)
+    python = bytewax_python() if job.engine == "bytewax" else sys.executable
+    collector = ChildProcess(job.engine, Job.__module__, job, python=python)
     try:
         yield collector
     finally:

@@ -8,22 +8,24 @@ Takes 3 min. Needs the engines in benches/comparison/README.md.
 
 from __future__ import annotations
 
-import gc
 import logging
 import sys
+from functools import partial
 from statistics import median
-from time import process_time
 from typing import TYPE_CHECKING
 
 from benches.common import command
+from benches.comparison import bytewax_process
 from benches.comparison.nexmark import on_flocktime
 from benches.comparison.nexmark.workload import comparable, make_records
 from benches.comparison.pins import check_engines
+from benches.comparison.timing import timed
 from tests.campaigns.common.figures import Table
 
 if TYPE_CHECKING:
     from collections.abc import Sequence
 
+    from benches.comparison.bytewax_process import BytewaxProcess
     from benches.comparison.nexmark.workload import Record
 
 #: The highest acceptable CPU time of each query, relative to Bytewax.
@@ -55,39 +57,44 @@ def measure(queries: str, events: int, turns: int, seed: int) -> Table:
     check_engines()
     logging.getLogger("flocktime.stream").setLevel(logging.ERROR)  # q16 warns that it compares "22:13" as text.
     table = Table("nexmark", "CPU time relative to Bytewax", {"events": events, "turns": turns, "seed": seed})
-    for name in names:
-        records = make_records(name, events, seed)
-        ours, theirs = cpu_times(name, records, turns)
-        ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
-        table.add(name, median(ratios), "x", most=LIMITS[name])
-        table.add("  flocktime, per record", median(ours) / len(records) * 1e6, "us")
-        table.add("  Bytewax, per record", median(theirs) / len(records) * 1e6, "us")
-        table.remarks.append(f"{name}: the ratios of the turns range from {min(ratios):.2f} to {max(ratios):.2f}")
+    with bytewax_process.started() as bytewax:
+        for name in names:
+            records = make_records(name, events, seed)
+            ours, theirs = cpu_times(bytewax, name, records, turns)
+            ratios = [our / their for our, their in zip(ours, theirs, strict=True)]
+            table.add(name, median(ratios), "x", most=LIMITS[name])
+            table.add("  flocktime, per record", median(ours) / len(records) * 1e6, "us")
+            table.add("  Bytewax, per record", median(theirs) / len(records) * 1e6, "us")
+            table.remarks.append(f"{name}: the ratios of the turns range from {min(ratios):.2f} to {max(ratios):.2f}")
     return table
 
 
-def cpu_times(query: str, records: list[Record], turns: int) -> tuple[list[float], list[float]]:
+def cpu_times(
+    bytewax: BytewaxProcess, query: str, records: list[Record], turns: int
+) -> tuple[list[float], list[float]]:
     """Return the seconds that flocktime and Bytewax need in each turn.
 
     Raises:
         RuntimeError: A result differs from DuckDB's.
     """
-    from benches.comparison.nexmark import on_bytewax, on_duckdb  # --help must work without their packages.
+    from benches.comparison.nexmark import on_duckdb  # --help must work without its package.
 
     expected = comparable(on_duckdb.run(query, records))
-    engines = [on_flocktime, on_bytewax]
-    seconds: dict[object, list[float]] = {engine: [] for engine in engines}
+    engines = {
+        "flocktime": partial(timed, on_flocktime.run),
+        "Bytewax": partial(bytewax.timed, "benches.comparison.nexmark.on_bytewax:run"),
+    }
+    names = list(engines)
+    seconds: dict[str, list[float]] = {name: [] for name in names}
     for _ in range(turns):
-        for engine in engines:
-            gc.collect()
-            start = process_time()
-            rows = engine.run(query, records)
-            seconds[engine].append(process_time() - start)
+        for name in names:
+            rows, taken_s = engines[name](query, records)
+            seconds[name].append(taken_s)
             if comparable(rows) != expected:
-                raise RuntimeError(f"the result of {query} from {engine.__name__} differs from DuckDB's")
-            del rows  # Otherwise the next engine would pay for freeing them.
-        engines.reverse()
-    return seconds[on_flocktime], seconds[on_bytewax]
+                raise RuntimeError(f"the result of {query} from {name} differs from DuckDB's")
+            del rows  # Otherwise flocktime's next turn would pay for them in each garbage collection.
+        names.reverse()
+    return seconds["flocktime"], seconds["Bytewax"]
 
 
 if __name__ == "__main__":

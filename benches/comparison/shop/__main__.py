@@ -17,6 +17,7 @@ from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING
 
 from benches.common import command
+from benches.comparison import bytewax_process
 from benches.comparison.pins import check_engines
 from benches.comparison.shop import memory
 from benches.comparison.shop.workload import SECOND_US, Shop, count_outdated, of_kind
@@ -74,10 +75,11 @@ def _check_environment(parts: list[str]) -> None:
 def _compare_in_process(table: Table, events: list[Event], turns: int) -> None:
     from tests.campaigns.flock.namespaces import own_loopback
 
-    with own_loopback():
+    with own_loopback(), bytewax_process.started() as bytewax:
         from benches.comparison.shop import trials  # --help must work without the peers.
 
-        costs = _take_turns(table, events, trials.in_process(events), turns, {trials.LOOKUP, trials.EXACT_BYTEWAX})
+        exact = {trials.LOOKUP, trials.EXACT_BYTEWAX}
+        costs = _take_turns(table, events, trials.in_process(events, bytewax), turns, exact)
     ratios = [our / their for our, their in zip(costs[trials.LOOKUP], costs[trials.EXACT_BYTEWAX], strict=True)]
     table.add("CPU time, relative to Bytewax with the same timestamps", median(ratios), "x", most=CPU_LIMIT)
     table.remarks.append(f"The ratio to Bytewax ranges from {min(ratios):.2f} to {max(ratios):.2f}")

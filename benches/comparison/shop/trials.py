@@ -2,26 +2,27 @@
 
 from __future__ import annotations
 
-import gc
 import json
 from collections.abc import Callable
 from concurrent.futures import ProcessPoolExecutor
 from functools import partial
 from multiprocessing import get_context
-from time import process_time
 from typing import TYPE_CHECKING
 
-from benches.comparison.shop import on_bytewax, on_flocktime, on_quix
+from benches.comparison.shop import on_flocktime, on_quix
 from benches.comparison.shop.workload import Event, Prices, of_kind
+from benches.comparison.timing import timed
 from confluent_kafka import Producer
 from tests.campaigns.common.processes import HarnessError
 from tests.kafka.broker import until
 
 if TYPE_CHECKING:
+    from benches.comparison.bytewax_process import BytewaxProcess
     from tests.kafka.broker import Broker
 
 Trial = Callable[[], tuple[Prices, float]]
 
+ON_BYTEWAX = "benches.comparison.shop.on_bytewax"
 LOOKUP = "flocktime, in process"
 EXACT_BYTEWAX = "Bytewax, flocktime's timestamps"
 TABLES = "flocktime, on Kafka"
@@ -35,13 +36,13 @@ QUIX = {
 }
 
 
-def in_process(events: list[Event]) -> dict[str, Trial]:
+def in_process(events: list[Event], bytewax: BytewaxProcess) -> dict[str, Trial]:
     """Return the trials that read a list, by name."""
     return {
-        LOOKUP: partial(_timed, on_flocktime.in_process, events),
-        EXACT_BYTEWAX: partial(_timed, on_bytewax.by_time, events, "flocktime_ms", "flocktime"),
-        "Bytewax, wall-clock time": partial(_timed, on_bytewax.by_time, events, "wall_ms", "wall_ms"),
-        "Bytewax, arrival time": partial(_timed, on_bytewax.by_arrival, events),
+        LOOKUP: partial(timed, on_flocktime.in_process, events),
+        EXACT_BYTEWAX: partial(bytewax.timed, f"{ON_BYTEWAX}:by_time", events, "flocktime_ms", "flocktime"),
+        "Bytewax, wall-clock time": partial(bytewax.timed, f"{ON_BYTEWAX}:by_time", events, "wall_ms", "wall_ms"),
+        "Bytewax, arrival time": partial(bytewax.timed, f"{ON_BYTEWAX}:by_arrival", events),
     }
 
 
@@ -57,13 +58,6 @@ def on_kafka(events: list[Event], broker: Broker) -> dict[str, Trial]:
         _fill_topic(broker, price_topic, prices, time)
         trials[name] = partial(_in_child, on_quix.on_kafka, broker.address, order_topic, price_topic, len(orders))
     return trials
-
-
-def _timed(join: Callable[..., Prices], *arguments: object) -> tuple[Prices, float]:
-    gc.collect()
-    start = process_time()
-    found = join(*arguments)
-    return found, process_time() - start
 
 
 def _in_child(collect: Callable[..., tuple[Prices, float]], *arguments: object) -> tuple[Prices, float]:

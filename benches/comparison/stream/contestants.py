@@ -1,7 +1,7 @@
 """One job on each engine, written as its documentation recommends: count events per key and second, by their own time.
 
 Each function takes events in the order of their arrival, and how many the engine reads at once if it can choose. It returns the
-final counts by key and second.
+final counts by key and second. The function for Bytewax is in ``on_bytewax.py``.
 """
 
 from __future__ import annotations
@@ -10,74 +10,28 @@ import asyncio
 import logging
 from collections import defaultdict
 from contextvars import copy_context
-from datetime import UTC, datetime, timedelta
+from datetime import timedelta
 from tempfile import TemporaryDirectory
 from typing import TYPE_CHECKING, Any
+
+from benches.comparison.stream.on_loop import plain_loop
+from benches.comparison.stream.workload import DELAY_MS, SECOND_MS, Counts, Event, milliseconds
 
 import flocktime.stream as fs
 
 if TYPE_CHECKING:
     from collections.abc import Callable, Sequence
 
-    Event = dict[str, Any]
-    Counts = dict[tuple[str, int], int]
-
-__all__ = ["CONTESTANTS", "DELAY_MS", "EPOCH", "SECOND_MS", "milliseconds"]
-
-SECOND_MS = 1000
-#: The longest time from an event to its arrival.
-DELAY_MS = 2000
-#: Bytewax takes a snapshot per epoch, by default every ten seconds. flocktime takes none, so no epoch may end during a run.
-EPOCH = timedelta(days=1)
+__all__ = ["CONTESTANTS"]
 
 _EVENTS = fs.Stream(time="at", arrival="received", max_delay=DELAY_MS / 1000)
 _PER_SECOND = _EVENTS.window(fs.Tumbling(1), by="key").agg(n=fs.count())
-
-
-def milliseconds(moment: datetime) -> int:
-    """The times of events are ``datetime`` objects, but most engines need a number."""
-    return round(moment.timestamp() * 1000)
 
 
 def flocktime(events: Sequence[Event], _batch: int) -> Counts:
     return {
         (pane.key, milliseconds(pane.start)): pane.value["n"] for pane in _PER_SECOND.run(events, aside=lambda _: None)
     }
-
-
-def plain_loop(events: Sequence[Event], _batch: int) -> Counts:
-    """A dictionary with the usual watermark: a second is complete when an event is later than its end and the delay."""
-    counts: Counts = {}
-    seconds: dict[int, dict[str, int]] = defaultdict(lambda: defaultdict(int))
-    complete = closes = 0
-    for event in events:
-        at = milliseconds(event["at"])
-        if at >= closes:
-            complete = (at - DELAY_MS) // SECOND_MS
-            closes = (complete + 1) * SECOND_MS + DELAY_MS
-            for second in [each for each in seconds if each < complete]:
-                counts.update({(key, second * SECOND_MS): n for key, n in seconds.pop(second).items()})
-        second = at // SECOND_MS
-        if second >= complete:
-            seconds[second][event["key"]] += 1
-    return counts | {(key, second * SECOND_MS): n for second, keys in seconds.items() for key, n in keys.items()}
-
-
-def bytewax(events: Sequence[Event], batch: int) -> Counts:
-    import bytewax.operators as op
-    from bytewax.dataflow import Dataflow
-    from bytewax.operators.windowing import EventClock, TumblingWindower, count_window
-    from bytewax.testing import TestingSink, TestingSource, run_main
-
-    flow = Dataflow("counts")
-    clock = EventClock(lambda event: event["at"], timedelta(milliseconds=DELAY_MS))
-    windower = TumblingWindower(length=timedelta(seconds=1), align_to=datetime.fromtimestamp(0, UTC))
-    source = op.input("events", flow, TestingSource(events, batch_size=batch))
-    windows = count_window("count", source, clock, windower, lambda event: event["key"])
-    panes: list[tuple[str, tuple[int, int]]] = []
-    op.output("counts", windows.down, TestingSink(panes))
-    run_main(flow, epoch_interval=EPOCH)
-    return {(key, second * SECOND_MS): n for key, (second, n) in panes}
 
 
 def quix(events: Sequence[Event], _batch: int) -> Counts:
@@ -194,7 +148,6 @@ CONTESTANTS: dict[str, Callable[[Sequence[Event], int], Counts]] = {
     "plain loop": plain_loop,
     "flocktime": flocktime,
     "streamz": streamz,
-    "Bytewax": bytewax,
     "Quix Streams": quix,
     "Faust": faust,
 }
