@@ -76,7 +76,7 @@ class Sorter:
             if len(runs) <= self._max_runs:
                 break
             self._file, self._starts = self._new_file(), []
-            for group in batched(runs, self._max_runs):
+            for group in batched(runs, self._max_runs, strict=False):
                 for batch in self._merged(file, group):
                     self._write(batch)
             file.close()

@@ -7,12 +7,12 @@ from typing import TYPE_CHECKING, Any, Generic, TypeVar
 
 from flocktime._backend import EventBuffer as BackendBuffer
 
+Event = TypeVar("Event", default=Any)
+
 if TYPE_CHECKING:
     from datetime import timedelta
 
     from flocktime._backend import Timestamp
-
-    Event = TypeVar("Event", default=Any)
 
     class TypedBuffer(BackendBuffer, Generic[Event]):
         """The backend's methods that take or return events."""
@@ -24,7 +24,6 @@ if TYPE_CHECKING:
         def drain(self, max: int | None = None) -> list[tuple[Timestamp, Event]]: ...
 
 else:
-    Event = TypeVar("Event")  # The benchmarks run on Python 3.12, which has no ``default``.
 
     class TypedBuffer(BackendBuffer):
         """Subscriptable like ``queue.Queue``. Deriving from ``Generic`` would break ``class Mine(Generic[T], EventBuffer)``."""

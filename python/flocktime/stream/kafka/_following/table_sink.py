@@ -135,7 +135,7 @@ class TableSink:
             self._delete_previous_asides(restarted)
         # Copy the group's unmarked offsets to the database. The copy overwrites the topic id in the database, which is the only
         # evidence that the topic was replaced. So copy an offset only after ``_check_losses`` has accepted it.
-        for together in batched(moved, self.most_partitions):
+        for together in batched(moved, self.most_partitions, strict=False):
             self._transactions.commit({claims[number]: _for_database(offsets[number]) for number in together})
         starts = resumer.starts(numbers, offsets)
         for number, rewind in rewinds.items():

@@ -53,7 +53,7 @@ def awaited(result: object) -> Steps[Any]:
 
 def perform(
     steps: Callable[[Flag], Steps[None]], leaving: Steps[None], releasing: Steps[None], stop: Flag | None
-) -> Generator[Pane, None, None]:
+) -> Generator[Pane]:
     """Execute the steps synchronously, and yield the panes.
 
     ``leaving`` and ``releasing`` are generators of cleanup steps. ``leaving`` runs when the loop ends. ``releasing`` frees the
@@ -95,7 +95,7 @@ class _LeaveAtExit:
 atexit.register(lambda _: None, _LeaveAtExit())
 
 
-async def perform_async(steps: Steps[None], leaving: Steps[None]) -> AsyncGenerator[Pane, None]:
+async def perform_async(steps: Steps[None], leaving: Steps[None]) -> AsyncGenerator[Pane]:
     import asyncio  # Imported late, because it takes longer to import than this package.
 
     async def complete(step: Await) -> None:
