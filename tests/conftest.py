@@ -67,7 +67,6 @@ def pytest_configure(config: pytest.Config) -> None:
     plugins = config.pluginmanager
     if not plugins.hasplugin("flocktime") and not plugins.hasplugin(PLUGIN):
         plugins.import_plugin(PLUGIN)
-    plugins.import_plugin("tests.missing_packages")
     if hasattr(config.option, "maxworkerrestart"):  # A new worker of xdist would run a test that hangs again.
         config.option.maxworkerrestart = "0"
 

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import json
 import os
 import re
 import shutil
@@ -13,8 +14,8 @@ import pytest
 from packaging.requirements import Requirement
 from packaging.utils import canonicalize_name
 from packaging.version import Version
-from tools import pip_index, skips, slowest
 from tools.release import check_tag
+from tools.steps import pip_index, skips
 
 import flocktime
 from tests.compatibility.versions import PREVIOUS_VERSION
@@ -29,20 +30,10 @@ def test_expected(number):
     pytest.skip("takes an hour; runs with --campaign")
 """
 WITHOUT_PACKAGE = "import pytest\npytest.skip('PostgreSQL is not installed', allow_module_level=True)"
-IMPORTS = """
-import subprocess, sys
-
-def test_import():
-    import absent_in_test
-
-def test_child():
-    subprocess.run([sys.executable, "-c", "import absent_in_child"], capture_output=True, check=True)
-
-def test_wrong_module():
-    import flocktime.absent
-
-def test_installed_package():
-    raise ModuleNotFoundError("No module named 'hypothesis'")
+WRONG_RESULT = """
+def test_wrong_result():
+    print("No module named 'accelerator'")
+    assert 1 + 1 == 3
 """
 HANGING_FORKS = """
 import os, signal
@@ -63,19 +54,19 @@ MARKED_PROJECT = {
 }
 
 
-def report_of(folder: Path, *modules: str) -> str:
+def report_of(folder: Path, *modules: str) -> Path:
     """The report of a real run of pytest."""
     for number, text in enumerate(modules):
         (folder / f"test_{number}.py").write_text(text, encoding="utf-8")
     command = ["-m", "pytest", "--junit-xml=slow_python.xml", "--disable-plugin-autoload"]
     run_python(*command, cwd=folder)
-    return str(folder / "slow_python.xml")
+    return folder / "slow_python.xml"
 
 
 @pytest.mark.processes
 def test_expected_skips_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """Skips are counted by reason, and expected ones pass in CI."""
-    assert skips.main(["--strict", report_of(tmp_path, TESTS)]) == 0
+    assert skips.check(report_of(tmp_path, TESTS), strict=True)
     assert capsys.readouterr().out.strip() == "2 skipped in slow_python: takes an hour; runs with --campaign"
 
 
@@ -83,23 +74,18 @@ def test_expected_skips_are_listed(tmp_path: Path, capsys: pytest.CaptureFixture
 def test_an_unexpected_skip_fails_in_ci(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
     """That also holds for a module that is skipped as a whole. Outside CI, the skip is only listed."""
     report = report_of(tmp_path, TESTS, WITHOUT_PACKAGE)
-    assert skips.main([report]) == 0
-    assert skips.main(["--strict", report]) == 1
+    assert skips.check(report, strict=False)
+    assert not skips.check(report, strict=True)
     assert "1 skipped in slow_python: PostgreSQL is not installed  NOT EXPECTED" in capsys.readouterr().out
 
 
 @pytest.mark.processes
-def test_only_missing_packages_skip_a_test(tmp_path: Path) -> None:
-    """The remedy is printed once, and the skips fail in CI, even in the step that expects ``importorskip``."""
-    (tmp_path / "test_imports.py").write_text(IMPORTS, encoding="utf-8")
-    (tmp_path / "test_module.py").write_text("import absent_in_module.part", encoding="utf-8")
-    report = tmp_path / "newest.xml"
-    options = ["-p", "tests.missing_packages", "--disable-plugin-autoload", f"--junit-xml={report}"]
+def test_a_failed_test_is_not_skipped(tmp_path: Path) -> None:
+    """That also holds if its output mentions a missing module."""
+    (tmp_path / "test_wrong.py").write_text(WRONG_RESULT, encoding="utf-8")
+    options = ["-p", "tests.conftest", "--disable-plugin-autoload"]
     done = run_python("-m", "pytest", *options, tmp_path, check=False, cwd=ROOT)
-    assert "2 failed, 3 skipped" in done.stdout
-    assert "missing: absent_in_child, absent_in_module, absent_in_test." in done.stdout
-    assert done.stdout.count("./check dev") == 1
-    assert skips.main(["--strict", str(report)]) == 1
+    assert (done.returncode, "1 failed" in done.stdout) == (1, True)
 
 
 @pytest.mark.processes
@@ -112,39 +98,42 @@ def test_without_hypothesis_one_line_names_the_remedy() -> None:
     assert done.stderr.strip() == "ERROR: the tests need Hypothesis: pip install -e '.[testing]'"
 
 
-def test_the_slowest_tests_are_listed_first(tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
-    """The time of a file is the sum of its tests."""
-    cases = "".join(f'<testcase classname="file" name="test_{time}" time="{time}"/>' for time in (2, 30))
-    report = tmp_path / "pure.xml"
-    report.write_text(f"<testsuite>{cases}</testsuite>")
-    slowest.main([str(report)])
-    listed = re.findall(r"(\S+) s  pure: (\S+)", capsys.readouterr().out)
-    assert listed == [("30.0", "file::test_30"), ("2.0", "file::test_2"), ("32.0", "file")]
+def selected_steps(*names: str) -> set[str]:
+    """The steps that nox would run for these names."""
+    pytest.importorskip("nox")
+    program = "import json, nox, noxfile; print(json.dumps({n: s.requires for n, s in nox.registry.get().items()}))"
+    required = json.loads(run_python("-c", program, cwd=ROOT).stdout)
+    steps = list(names)
+    for step in steps:
+        steps += required[step]
+    return set(steps)
 
 
+def steps_in(module: str) -> set[str]:
+    """The steps that a file of ``tools/steps`` defines."""
+    text = (ROOT / f"tools/steps/{module}.py").read_text(encoding="utf-8")
+    return set(re.findall(r"^@nox.session.*\ndef (\w+)", text, re.MULTILINE))
+
+
+@pytest.mark.processes
 @pytest.mark.parametrize("groups", [("rest",), ("ci_first", "ci_second")])
 def test_ci_runs_every_step(groups: tuple[str, ...]) -> None:
-    """A new step must be added to a lane both for one machine and for two machines."""
-    script = (ROOT / "check").read_text(encoding="utf-8")
-    steps = re.search(r"^other_steps=\((.*)\)", script, re.MULTILINE)[1].split()
-    bodies = [re.search(rf"\n{group}\(\) {{([^}}]*)", script)[1] for group in ("two_lanes", *groups)]
-    assert set(steps) <= set(re.findall(r"\w+", " ".join(bodies)))
+    """A new step must be added to a group, both for one machine and for two machines."""
+    assert {"lint", "kafka"} <= steps_in("quick") | steps_in("rest") <= selected_steps("quick", *groups)
 
 
+@pytest.mark.processes
 def test_a_release_runs_every_step() -> None:
-    """A new step must be added to a lane."""
-    script = (ROOT / "check").read_text(encoding="utf-8")
-    steps = re.search(r"^release_steps=\((.*)\)", script, re.MULTILINE)[1].split()
-    bodies = [re.search(rf"\n{group}\(\) {{([^}}]*)", script)[1] for group in ("two_lanes", "release")]
-    assert set(steps) <= set(re.findall(r"\w+", " ".join(bodies)))
+    """A new step must be added to the group."""
+    assert {"fuzz"} <= steps_in("release") <= selected_steps("release")
 
 
 @pytest.mark.processes
 @pytest.mark.skipif(os.name != "posix", reason="needs bash")
 def test_check_prints_help():
-    """The help lists the commands and the steps."""
+    """The help lists the commands, and says how to list the steps."""
     done = subprocess.run(["bash", ROOT / "check", "--help"], capture_output=True, text=True, check=True)
-    assert {"dev", "pin", "lint", "slow_python", "previous"} <= set(done.stdout.split())
+    assert {"dev", "all", "--list"} <= set(done.stdout.split())
 
 
 def test_uv_gets_the_index_of_pip() -> None:

@@ -11,11 +11,13 @@ from tools.manual import figures, reference
 if __name__ == "__main__":
     parser = argparse.ArgumentParser(prog="python -m tools.manual", description=__doc__)
     parser.add_argument("--pages", action="store_true", help="only write the generated pages, which needs no Sphinx")
+    parser.add_argument("--site", action="store_true", help="only build the site, from the pages as they are")
     options = parser.parse_args()
-    for name, text in reference.pages().items():
-        (reference.DOCS / name).write_text(text, encoding="utf-8")
-    for page in figures.PAGES:
-        figures.write(page)
+    if not options.site:
+        for name, text in reference.pages().items():
+            (reference.DOCS / name).write_text(text, encoding="utf-8")
+        for page in figures.PAGES:
+            figures.write(page)
     if not options.pages:
         from tools.manual import site
 

@@ -76,9 +76,9 @@ install_wheel() {
   python -m compileall -q "$3" # an emulator would be slow at it
 }
 
-# The unit and property tests, a flock of four, and the demo. try_python NAME PYTHON PYTEST_ARGUMENT...
+# The tests of the core in one process, a flock of four, and the demo. try_python NAME PYTHON PYTEST_ARGUMENT...
 try_python() {
-  say "$1: unit and property tests, and a flock of four"
+  say "$1: the tests of the core, and a flock of four"
   "$2" -P -m pytest --color=no --numprocesses 2 --dist loadfile tests/{clock,flock,buffer,package}/test_*.py tests/cli/test_platforms.py \
     tests/flock/processes/test_flock_{cached_time,children,workers}.py \
     tests/clock/processes/test_clock_shutdown.py --ignore tests/package/test_docstrings.py "${@:3}" | tee "$work/$1.log"

@@ -1,11 +1,6 @@
-"""Translate pip's index settings for uv, which does not read them: ``pip config list | python tools/pip_index.py``.
-
-It prints a line ``NAME=VALUE`` for each environment variable to set. Variables that are set already take precedence.
-"""
+"""Translates pip's index settings for uv, which does not read them. Variables that are set already take precedence."""
 
 import ast
-import os
-import sys
 from collections.abc import Mapping
 
 VARIABLES = {
@@ -33,8 +28,3 @@ def variables(listing: str, environment: Mapping[str, str]) -> dict[str, str]:
         # pip searches all indexes. uv would stop at the first index that has the package, even without the pinned version.
         found["UV_INDEX_STRATEGY"] = "unsafe-first-match"
     return {name: value for name, value in found.items() if name not in environment}
-
-
-if __name__ == "__main__":
-    for name, value in variables(sys.stdin.read(), os.environ).items():
-        print(f"{name}={value}")
