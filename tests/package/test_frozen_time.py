@@ -26,8 +26,8 @@ from tests.stamps import NOW_US, stamp
 
 SHORT_S = 0.01
 FREEZERS: dict[str, Callable[[], Any]] = {
-    # Without ``real_asyncio`` freezegun stops the timers of asyncio itself.
-    "freezegun": lambda: freezegun.freeze_time("2030-01-01", real_asyncio=True),
+    # Without ``real_asyncio`` freezegun stops the timers of asyncio itself. pytest measures durations with the real time.
+    "freezegun": lambda: freezegun.freeze_time("2030-01-01", real_asyncio=True, ignore=["_pytest.timing"]),
     "time-machine": lambda: time_machine.travel("2030-01-01", tick=False),
 }
 

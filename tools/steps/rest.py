@@ -32,6 +32,8 @@ from tools.steps.quick import QUICK_INSTRUMENT_TESTS, QUICK_TESTS, cargo_test, l
 
 #: The tests of the parts that have a compiled and a pure-Python backend.
 CORE = ["tests/clock", "tests/flock", "tests/buffer", "tests/package"]
+#: These tests of a flock's own process need real time.
+REAL_MEMBERS = [f"tests/flock/processes/test_flock_{name}.py" for name in ("cached_time", "children", "workers")]
 #: Only the step previous runs these tests, because they need the previous release.
 PREVIOUS_TESTS = ["tests/compatibility/test_previous.py", "tests/kafka/test_mixed_collectors.py"]
 WITHOUT_PREVIOUS = [f"--ignore={path}" for path in PREVIOUS_TESTS]
@@ -96,6 +98,7 @@ def no_counter(session: nox.Session) -> None:
         "tests/flock/test_*flock*.py",
         "tests/flock/processes/test_flock_hosts.py",
         "tests/package/test_frozen*.py",
+        *REAL_MEMBERS,
     )
     pytest(session, OPTIMISED, *tests, workers=4, PYTHONPATH=str(folder))
 
@@ -168,7 +171,7 @@ def previous(session: nox.Session) -> None:
 @nox.session
 def newest(session: nox.Session) -> None:
     """The quick tests on the newest Python with the latest packages, and the core's tests without the GIL."""
-    tests = files(*(f"{folder}/test_*.py" for folder in CORE), "tests/*/processes/test_*thread*.py")
+    tests = files(*(f"{folder}/test_*.py" for folder in CORE), "tests/*/processes/test_*thread*.py", *REAL_MEMBERS)
     tests.remove(Path("tests/package/test_docstrings.py"))  # Its examples need the libraries of all integrations.
 
     venv = _newest_environment(session, interpreters.find()[-1])
