@@ -9,13 +9,16 @@ from functools import partial
 from types import SimpleNamespace
 from unittest.mock import AsyncMock, Mock
 
-import grpc
 import pytest
 from aiohttp import web
 from aiohttp.test_utils import make_mocked_request
 from django.conf import UserSettingsHolder, global_settings, settings
 from django.http import HttpResponse
 from multidict import CIMultiDict
+
+pytest.importorskip("grpc")
+
+import grpc
 
 from flocktime import BACKEND, Clock, DriftError, EpochError, Flock, Timestamp
 from flocktime.flock import new_key

@@ -4,6 +4,8 @@ import pickle
 
 import pytest
 
+pytest.importorskip("duckdb")
+
 import flocktime.stream as fs
 from flocktime import Clock, EventBuffer, Timestamp
 from flocktime.order import Ordered, in_order

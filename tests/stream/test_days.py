@@ -11,6 +11,8 @@ from zoneinfo import ZoneInfo, available_timezones
 
 import pytest
 
+pytest.importorskip("duckdb")
+
 import flocktime.stream as fs
 from flocktime import Timestamp
 from tests.stream.results import table

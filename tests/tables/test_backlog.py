@@ -7,6 +7,8 @@ from types import SimpleNamespace
 
 import pytest
 
+pytest.importorskip("confluent_kafka")
+
 import flocktime.stream as fs
 from flocktime.stream._table.transactions import Transactions
 from flocktime.stream.kafka import _pace, _reader

@@ -10,7 +10,6 @@ from http import HTTPMethod
 from typing import Any
 from uuid import UUID
 
-import httpx
 import pytest
 from hypothesis import given
 from hypothesis import strategies as st
@@ -18,6 +17,7 @@ from hypothesis import strategies as st
 from flocktime import Timestamp
 from flocktime.stream._table.cells import key_id, key_text, result_json, to_json
 
+httpx = pytest.importorskip("httpx")
 pydantic = pytest.importorskip("pydantic")
 
 

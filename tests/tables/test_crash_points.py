@@ -1,5 +1,9 @@
 """A loop with ``write`` crashes at each point, and displaced owners keep writing."""
 
+import pytest
+
+pytest.importorskip("confluent_kafka")
+
 import flocktime.stream as fs
 from tests.kafka_fake import sessions as kafka
 from tests.tables.histories import random_histories, stored_rows

@@ -2,12 +2,13 @@
 
 from concurrent.futures import ThreadPoolExecutor
 
-import psycopg
 import pytest
 
 import flocktime.stream as fs
 from flocktime.stream._table.postgresql import FROZEN_S, PostgreSQL
 from tests.tables.storage import DISCONNECT_OTHERS, in_postgresql, pane, through_pgbouncer
+
+psycopg = pytest.importorskip("psycopg")
 
 pytestmark = pytest.mark.processes
 

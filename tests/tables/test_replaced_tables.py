@@ -4,6 +4,8 @@ import re
 
 import pytest
 
+pytest.importorskip("confluent_kafka")
+
 import flocktime.stream as fs
 from flocktime.stream._table.progress import StoredCheckpoint
 from flocktime.stream._table.statements import PRIMARY_KEY, columns

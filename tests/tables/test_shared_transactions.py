@@ -10,6 +10,8 @@ from unittest.mock import patch
 
 import pytest
 
+pytest.importorskip("confluent_kafka")
+
 import flocktime.stream as fs
 from flocktime.stream._table import transactions
 from flocktime.stream.kafka import _reader

@@ -81,7 +81,7 @@ try_python() {
   say "$1: the tests of the core, and a flock of four"
   "$2" -P -m pytest --color=no --numprocesses 2 --dist loadfile tests/{clock,flock,buffer,package}/test_*.py tests/cli/test_platforms.py \
     tests/flock/processes/test_flock_{cached_time,children,workers}.py \
-    tests/clock/processes/test_clock_shutdown.py --ignore tests/package/test_docstrings.py "${@:3}" | tee "$work/$1.log"
+    tests/clock/processes/test_clock_shutdown.py --deselect tests/package/test_docstrings.py "${@:3}" | tee "$work/$1.log"
   # Wine exits with 0 if a program crashes, so the summary must show the result.
   report "$1" "$(grep --text -E '^=+ [0-9]+ passed' "$work/$1.log")"
   report "$1" "$(python tools/platforms/flock.py "$2" "$2" "$2" "$2")"
