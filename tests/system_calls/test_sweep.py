@@ -18,7 +18,7 @@ UNSHARE = ["unshare", "--net", "--pid", "--kill-child", "--mount-proc"]
 
 @pytest.fixture(scope="module", autouse=True)
 def _can_inject() -> None:
-    """CI fails if these tests are skipped, because tools/expected_skips.toml does not list the reasons."""
+    """CI fails if these tests are skipped, because tools/steps/expected_skips.toml does not list the reasons."""
     if flocktime.BACKEND == "pure":
         pytest.skip("needs the compiled backend")
     if sys.platform != "linux" or os.geteuid() != 0 or not shutil.which("strace") or not shutil.which("unshare"):

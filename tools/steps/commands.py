@@ -5,6 +5,7 @@ import subprocess
 import sys
 from functools import cache
 from pathlib import Path
+from xml.etree import ElementTree
 
 from nox import Session
 from tools.steps import pip_index, skips
@@ -77,7 +78,7 @@ def files(*patterns: str) -> list[Path]:
 def pytest(
     session: Session, venv: Path, *arguments: str | Path, workers: int = 2, name: str = "", **variables: str
 ) -> None:
-    """Run tests, and list the skipped tests. In CI, an unexpected skip fails the step.
+    """Run tests, and list the skipped tests. The step fails if all are skipped, and in CI after any unexpected skip.
 
     Args:
         workers: The number of processes, each of which runs whole files. With 0, pytest's own process runs the tests.
@@ -90,3 +91,5 @@ def pytest(
     session.run(venv / "bin/python", "-P", "-m", "pytest", *options, *arguments, *session.posargs, env=variables)
     if not skips.check(report, strict=IN_CI):
         session.error("a test was skipped unexpectedly")
+    if all(case.find("skipped") is not None for case in ElementTree.parse(report).iter("testcase")):
+        session.error("no test was run")

@@ -12,7 +12,7 @@ from tools.steps.rest import from_conda
 FLINK_CONNECTOR = "5.1.0-2.3"
 
 
-@nox.session
+@nox.session(allow_parallel=False)  # A failure then stops the release before a long step starts.
 def figures(session: nox.Session) -> None:
     """The published benchmarks are of this version."""
     session.run(sys.executable, "-m", "tools.release.check_figures")
