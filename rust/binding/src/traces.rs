@@ -1,4 +1,8 @@
 //! Reads and writes traces in OTLP lines for Python. Unusual input is passed back to `flocktime.replay._formats._otlp_lines`.
+#![expect(
+    clippy::disallowed_macros,
+    reason = "`IntoPyObject` uses `intern!`, which `intern_keys` runs during the import"
+)]
 
 use std::collections::{BTreeSet, HashMap};
 use std::mem::take;
@@ -19,7 +23,7 @@ const LIMIT: usize = 1 << 21;
 const CALLS: usize = 1 << 14;
 
 /// A span of a trace that Python must analyse. Python receives a dictionary with the fields of `Row` in `_otlp_lines.py`.
-#[derive(IntoPyObject)]
+#[derive(Default, IntoPyObject)]
 struct HandedBack {
     trace: (u64, u64),
     id: u64,
@@ -181,7 +185,7 @@ fn traces(lines: &Lines, files: u16, each: &mut EachTrace) -> Result<u64, Stoppe
 }
 
 /// The result of `read_edges`. Python receives it as a dictionary. `_Found` in `_summary.py` describes the keys.
-#[derive(IntoPyObject)]
+#[derive(Default, IntoPyObject)]
 pub(crate) struct Found {
     common: BTreeSet<(u16, u16)>,
     events: u64,
@@ -192,6 +196,11 @@ pub(crate) struct Found {
     processes: HashMap<u32, [u64; 7]>,
     samples: HashMap<(u32, u32), HashMap<Message, u64>>,
     messages: HashMap<(u32, u32), Vec<u8>>,
+}
+
+/// Creates the keys of this module's dictionaries, which `PyO3` would otherwise create on first use.
+pub(crate) fn intern_keys(py: Python<'_>) -> PyResult<()> {
+    (HandedBack::default(), Found::default()).into_pyobject(py).map(drop)
 }
 
 /// Find the edges (the happened-before relations between events) of a recording, with the GIL released.
