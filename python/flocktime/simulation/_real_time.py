@@ -98,6 +98,7 @@ _ONE_STEP: Final = count("joint steps", "totals.joint_steps", 1)
 _NO_BOUND: Final = Limit("error bounds that no time service stated", "", _intervals, 0)
 _NONE_MISSED: Final = Limit("intervals that miss true time", "", _intervals_missed, 0)
 _NONE_ACCUSED_LATE: Final = count("honest members considered wrong at the end", "summary.honest_accused_max", 0)
+_REFUSED: Final = count("honest messages refused", "totals.refused_honest")
 _NONE_REFUSED: Final = count("honest messages refused", "totals.refused_honest", 0)
 #: The state at the end of a run in which a fault has left no lasting harm.
 _UNHARMED: Final = (
@@ -203,6 +204,7 @@ def _stepping() -> Iterator[Scenario]:
         "sleep-apart",
         "3 machines sleep for 5, 6 and 7 minutes",
         _right_after(620, 3, 120),
+        _REFUSED,
         nodes=3,
         seconds=1200,
         faults=[_fault({"list": [at]}, {"sleep": {"for_s": 300 + 60 * at}}, from_s=200) for at in range(3)],
@@ -219,6 +221,7 @@ def _stepping() -> Iterator[Scenario]:
             name,
             f"a flock of 3 falls 30 s behind its OS clocks, and then each member is down for {down_s} s every 6 minutes",
             _largest_distance_ms(1800, _RIGHT_MS),
+            _REFUSED,
             nodes=3,
             seconds=_HOUR_S,
             traffic={"messages_per_s": 1},

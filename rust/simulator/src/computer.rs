@@ -1,5 +1,6 @@
 //! A computer: its clocks, and the process of a member that runs on it.
 
+use std::collections::BTreeMap;
 use std::net::{Ipv4Addr, SocketAddr};
 
 use flocktime_flock::correction::State;
@@ -61,6 +62,19 @@ impl Process {
     }
 }
 
+/// The state of a member at one instant, from best to worst. In contrast, its [`Condition`] holds for the whole run.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Standing {
+    /// Its clocks are right, and its process has been synchronised.
+    Honest,
+    /// No fault affects its clocks, but its process has not yet been synchronised.
+    Joining,
+    /// Its OS clock is wrong.
+    Troubled,
+    /// It sends wrong times, or its oscillator is broken.
+    Faulty,
+}
+
 pub(crate) struct Computer {
     pub(crate) place: u32,
     /// How many computers were at this place before.
@@ -72,6 +86,8 @@ pub(crate) struct Computer {
     slept_ns: u64,
     pub(crate) process: Option<Box<Process>>,
     pub(crate) condition: Condition,
+    /// The faults that affect its clocks or its messages now: the number of each fault, and the condition that it causes.
+    pub(crate) clock_faults: BTreeMap<u32, Condition>,
     /// The number of the fault because of which it sends wrong times now.
     pub(crate) wrong_times: Option<u32>,
     /// The latest end of the restarts that have begun. No process starts earlier.
@@ -120,6 +136,7 @@ impl Computer {
             slept_ns: 0,
             process: None,
             condition: Condition::Honest,
+            clock_faults: BTreeMap::new(),
             wrong_times: None,
             down_until_ns: None,
             paused_until_ns: i64::MIN,
@@ -152,6 +169,16 @@ impl Computer {
             Machine::new(Settings { node, incarnation: ids.word(), origin, ..settings.clone() }, &environment);
         let process = Process { machine, environment, started_ns: true_ns, joined_ns: None, called: None };
         &mut self.process.insert(Box::new(process)).machine
+    }
+
+    pub(crate) fn standing(&self) -> Standing {
+        let has_joined = self.process.as_deref().is_some_and(|process| process.joined_ns.is_some());
+        match self.clock_faults.values().max() {
+            Some(Condition::Faulty) => Standing::Faulty,
+            Some(Condition::Troubled) => Standing::Troubled,
+            _ if has_joined => Standing::Honest,
+            _ => Standing::Joining,
+        }
     }
 
     /// Sets the OS clock to this offset from true time.

@@ -5,6 +5,8 @@ use std::net::SocketAddr;
 
 use flocktime_core::Timestamp;
 
+use crate::computer::Standing;
+
 /// What can happen. Computers are identified by their place.
 #[derive(Debug)]
 pub(crate) enum Event {
@@ -40,8 +42,8 @@ pub(crate) struct Message {
 pub(crate) enum Content {
     /// A datagram between machines.
     Packet(Vec<u8>),
-    /// A message between applications.
-    Timestamp(Timestamp),
+    /// A message between applications, and the standing of its sender when it was sent.
+    Timestamp(Timestamp, Standing),
 }
 
 #[derive(Debug, Default)]

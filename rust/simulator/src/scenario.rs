@@ -321,6 +321,18 @@ pub(crate) enum Kind {
     Restart,
 }
 
+impl Kind {
+    /// Whether the fault stops the process, and leaves the OS clock right.
+    pub(crate) fn only_stops_the_process(&self) -> bool {
+        matches!(self, Self::Sleep { .. } | Self::Pause | Self::Restart)
+    }
+
+    /// Whether the OS clock or the oscillator keeps its error after the end of the fault.
+    pub(crate) fn leaves_an_error(&self) -> bool {
+        matches!(self, Self::OsSlew { .. } | Self::Step { .. } | Self::Freeze { .. } | Self::Rate { .. })
+    }
+}
+
 const fn nearly() -> f64 {
     0.95
 }

@@ -61,6 +61,18 @@ def test_small_scenarios_pass(name: str) -> None:
     assert missed(scenario, *runs) == [], f"flocktime sim --scenario {name} --seeds 2"
 
 
+@pytest.mark.parametrize(
+    ("name", "from_s", "to_s"), [("sleep-apart", 560, 650), ("deployments", 903, 1060), ("slow-deployments", 925, 1080)]
+)
+def test_known_refusals_between_right_os_clocks(name: str, from_s: int, to_s: int) -> None:
+    """After a suspend, or a restart in a flock that is behind, members reject messages. The totals contain all of them."""
+    outcome = find_scenario(name).run(1).outcome
+    refusing = [sample for sample in outcome.series if sample.refused]
+    assert all(from_s <= sample.t_s <= to_s for sample in refusing)
+    assert outcome.totals.refused_honest > 0
+    assert outcome.totals.refused_honest + outcome.totals.refused_joining == sum(each.refused for each in refusing)
+
+
 @pytest.mark.parametrize("peers", [1, 4, 16])
 def test_contraction_follows_the_formula(peers: int) -> None:
     """With eight seeds of synchronous rounds, the interval of the median contains the calculated value."""

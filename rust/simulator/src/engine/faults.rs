@@ -13,8 +13,12 @@ impl Engine<'_> {
     pub(super) fn begin_fault(&mut self, number: u32) {
         let (scenario, now_ns) = (self.scenario, self.now_ns);
         let fault = &scenario.faults[number as usize];
+        let condition = fault.condition(scenario.nodes);
         for at in fault.members.members(scenario.nodes) {
             let computer = &mut self.computers[at as usize];
+            if !fault.kind.only_stops_the_process() {
+                computer.clock_faults.insert(number, condition);
+            }
             match &fault.kind {
                 Kind::OsSet { offset_s } => computer.set_os_clock(now_ns, ns(*offset_s)),
                 Kind::OsShift { offset_s } => computer.os_error.add(now_ns, ns(*offset_s), 0.0),
@@ -78,6 +82,9 @@ impl Engine<'_> {
         let fault = &scenario.faults[number as usize];
         for at in fault.members.members(scenario.nodes) {
             let computer = &mut self.computers[at as usize];
+            if !fault.kind.leaves_an_error() {
+                computer.clock_faults.remove(&number);
+            }
             match fault.kind {
                 Kind::Restart => self.boot(at, false),
                 Kind::OsShift { offset_s } => computer.os_error.add(now_ns, -ns(offset_s), 0.0),

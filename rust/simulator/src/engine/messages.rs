@@ -7,8 +7,7 @@ use flocktime_flock::Host;
 use twox_hash::XxHash3_64;
 
 use super::Engine;
-use crate::computer::place_of;
-use crate::outcome::Condition;
+use crate::computer::{Standing, place_of};
 use crate::queue::{Content, Event, Message};
 use crate::random::Purpose;
 use crate::scenario::ns;
@@ -34,7 +33,7 @@ impl Engine<'_> {
     fn send(&mut self, at: u32, to: SocketAddr, content: Content) {
         let purpose = match content {
             Content::Packet(_) => Purpose::Delay,
-            Content::Timestamp(_) => Purpose::TrafficDelay,
+            Content::Timestamp(..) => Purpose::TrafficDelay,
         };
         let fate = self.network.fate(purpose, self.now_ns, at, place_of(to));
         let mut message = Message { from: self.computers[at as usize].address, to, received_ns: None, content };
@@ -88,7 +87,7 @@ impl Engine<'_> {
         }
         computer.waiting = 0;
         match &message.content {
-            Content::Timestamp(remote) => self.merge(at, place_of(message.from), *remote),
+            Content::Timestamp(remote, sender) => self.merge(at, *remote, *sender),
             Content::Packet(bytes) => {
                 self.observer.totals.delivered += 1;
                 self.trace =
@@ -123,7 +122,8 @@ impl Engine<'_> {
             if let Some(timestamp) = process.and_then(|process| process.environment.timestamp()) {
                 let timestamp = self.change(at, to).map_or(timestamp, |change| change.timestamp(timestamp));
                 self.observer.totals.messages += 1;
-                self.send(at, self.computers[to as usize].address, Content::Timestamp(timestamp));
+                let content = Content::Timestamp(timestamp, self.computers[at as usize].standing());
+                self.send(at, self.computers[to as usize].address, content);
             }
         }
         self.schedule_talk(at);
@@ -140,21 +140,19 @@ impl Engine<'_> {
         readings.0
     }
 
-    /// The application receives a timestamp.
-    fn merge(&mut self, at: u32, from: u32, remote: Timestamp) {
+    /// The application receives a timestamp. A refusal counts in one total, by the worse standing of the two members.
+    fn merge(&mut self, at: u32, remote: Timestamp, sender: Standing) {
         self.enter_now(at);
-        let [receiver, sender] = [at, from].map(|place| &self.computers[place as usize]);
+        let receiver = &self.computers[at as usize];
         let Some(process) = receiver.process.as_deref() else { return };
-        let refused = matches!(process.environment.update(remote, false), Err(ClockError::Drift { .. }));
-        self.observer.refused += u64::from(refused);
-        if refused && receiver.condition == Condition::Honest && process.is_synchronised() {
+        if let Err(ClockError::Drift { .. }) = process.environment.update(remote, false) {
+            self.observer.refused += 1;
             let totals = &mut self.observer.totals;
-            let sender_joined = sender.process.as_deref().is_some_and(|process| process.joined_ns.is_some());
-            match sender.condition {
-                Condition::Honest if sender_joined => totals.refused_honest += 1,
-                Condition::Honest => totals.refused_joining += 1,
-                Condition::Troubled => totals.refused_troubled += 1,
-                Condition::Faulty => totals.refused_faulty += 1,
+            match sender.max(receiver.standing()) {
+                Standing::Honest => totals.refused_honest += 1,
+                Standing::Joining => totals.refused_joining += 1,
+                Standing::Troubled => totals.refused_troubled += 1,
+                Standing::Faulty => totals.refused_faulty += 1,
             }
         }
     }

@@ -177,6 +177,62 @@ fn with_faults(seconds: u32, faults: &[(&str, u32, u32)]) -> Outcome {
     simulate(&format!(r#"{{"nodes": 4, "seconds": {seconds}, "faults": [{faults}]}}"#))
 }
 
+/// The refused messages of a run, as `[honest, joining, troubled, faulty]`. Together, they are all that the samples have counted.
+fn refusals(outcome: &Outcome) -> [u64; 4] {
+    let totals = outcome.totals;
+    let counts = [totals.refused_honest, totals.refused_joining, totals.refused_troubled, totals.refused_faulty];
+    assert_eq!(counts.iter().sum::<u64>(), outcome.series.iter().map(|sample| sample.refused).sum::<u64>());
+    counts
+}
+
+/// After a suspend, a member is behind and refuses messages, although all OS clocks are right. These refusals count as honest, also
+/// if the member had a fault earlier, or has one later.
+#[test]
+fn refusals_between_right_clocks_count_as_honest() {
+    let sleep = (r#"{"sleep": {"for_s": 10}}"#, 40, 50);
+    for faults in [
+        vec![sleep],
+        vec![(r#""restart""#, 10, 15), sleep],
+        vec![(r#"{"os_shift": {"offset_s": -5}}"#, 10, 15), sleep],
+        vec![sleep, (r#"{"constant": {"offset_ms": 1}}"#, 65, 70)],
+    ] {
+        let counts = refusals(&with_faults(70, &faults));
+        assert!(matches!(counts, [(1..), 0, 0, 0]), "{faults:?}: {counts:?}");
+    }
+}
+
+/// A refusal does not count as honest while a clock of the receiver is wrong, even if the fault that caused the error has ended.
+#[test]
+fn refusals_by_a_wrong_clock_do_not_count_as_honest() {
+    let sleep = (r#"{"sleep": {"for_s": 10}}"#, 40, 50);
+    for fault in [(r#"{"os_shift": {"offset_s": -5}}"#, 10, 70), (r#"{"os_slew": {"ppm": -1000}}"#, 10, 20)] {
+        let counts = refusals(&with_faults(70, &[fault, sleep]));
+        assert!(matches!(counts, [0, 0, (1..), 0]), "{fault:?}: {counts:?}");
+    }
+    let counts = refusals(&with_faults(70, &[(r#"{"freeze": {"for_s": 10}}"#, 40, 41)]));
+    assert!(matches!(counts, [0, 0, 0, (1..)]), "{counts:?}");
+}
+
+/// A message keeps the standing that its sender had when it sent the message, however long the message waits.
+#[test]
+fn a_wrong_timestamp_counts_as_faulty_after_the_fault() {
+    let outcome = simulate(
+        r#"{"nodes": 4, "seconds": 70, "faults": [
+            {"members": {"first": 1}, "kind": "pause", "from_s": 30, "to_s": 50},
+            {"members": {"last": 1}, "kind": {"runaway": {}}, "from_s": 35, "to_s": 45}
+        ]}"#,
+    );
+    let counts = refusals(&outcome);
+    assert!(matches!(counts, [0, 0, 0, (1..)]), "{counts:?}");
+}
+
+/// Members that start with distant OS clocks refuse each other's messages until they are synchronised.
+#[test]
+fn refusals_before_the_first_synchronisation_count_as_joining() {
+    let counts = refusals(&simulate(r#"{"nodes": 4, "seconds": 30, "clocks": {"offset_sd_ms": 2000}}"#));
+    assert!(matches!(counts, [0, (1..), 0, 0]), "{counts:?}");
+}
+
 /// A restart keeps a member down until its end, whatever else would start the member earlier.
 #[test]
 fn nothing_starts_a_member_during_a_restart() {
