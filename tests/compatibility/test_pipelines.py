@@ -12,7 +12,6 @@ from tests.compatibility import kafka_job, pipelines, scan_job
 from tests.compatibility.dumps import dump_redis, load_redis, load_tables
 from tests.compatibility.pipelines import CORRECTED_SALES, SALES, follow, follow_kafka, sale, send
 from tests.compatibility.releases import name_of, stored_files
-from tests.compatibility.test_servers import client  # noqa: F401  # a fixture
 from tests.redis_streams.collecting import Collector
 from tests.tables.storage import database  # noqa: F401  # a fixture
 

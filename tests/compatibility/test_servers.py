@@ -17,7 +17,6 @@ from tests.compatibility.dumps import load_tables
 from tests.compatibility.redis_job import QUERY, START_MS, STREAMS, restore, write
 from tests.compatibility.releases import name_of, stored_files
 from tests.redis_streams.collecting import Collector
-from tests.redis_streams.server import PROGRAM, Server
 from tests.tables.storage import database  # noqa: F401  # a fixture
 
 
@@ -29,14 +28,6 @@ def stream(request):
 @pytest.fixture(params=stored_files("redis_keys*.json"), ids=name_of)
 def recording(request, stream):
     return json.loads(request.param.read_text())[stream]
-
-
-@pytest.fixture
-def client():
-    if PROGRAM is None:
-        pytest.skip("redis-server is not installed")
-    with Server() as server:
-        yield server.client
 
 
 @pytest.fixture

@@ -13,7 +13,7 @@ from tests.flock.virtual_time import skewed
 pytestmark = pytest.mark.usefixtures("virtual_time")
 
 
-def test_no_member_misses_a_round():
+def test_no_member_misses_a_round(virtual_time):
     """This includes a member that joins later. A member that has closed does not stop the time."""
     with flocks(4) as (closed, *members):
         together(members)
@@ -23,7 +23,7 @@ def test_no_member_misses_a_round():
             introduce(members)
             together(members)
             before = [member.status().round for member in members]
-            time.sleep(3 * ROUND_S)
+            virtual_time.sleep(3 * ROUND_S)
             assert [member.status().round - 3 for member in members] == before
 
 

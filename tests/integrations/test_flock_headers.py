@@ -74,8 +74,7 @@ def test_messages_measure_offsets(make: Make) -> None:
     assert client.status().peers[0].name == "server"
 
 
-@pytest.mark.usefixtures("virtual_time")
-def test_one_way_delays(make: Make) -> None:
+def test_one_way_delays(virtual_time, make: Make) -> None:
     """Once the sender was measured, the true delay of each message is within the stated error, whatever the clocks show."""
     client, server = make("client", source=skewed(0.097)), make("server", source=skewed(-0.097))
     received, _ = call(client, server)
@@ -85,7 +84,7 @@ def test_one_way_delays(make: Make) -> None:
         headers: dict[str, str] = {}
         inject(sender, headers, to="the other")
         sent_ns = time.time_ns()
-        time.sleep(0.01)
+        virtual_time.sleep(0.01)
         delay_us = (time.time_ns() - sent_ns) / 1e3
         received = extract(receiver, headers)
         assert received.transit_us is not None
