@@ -10,7 +10,7 @@ import pytest
 from flocktime import BACKEND, Clock, Timestamp
 from tests.interpreters import run_python
 
-pytestmark = pytest.mark.skipif(BACKEND != "compiled", reason="a pure-Python timestamp is an ordinary Python object")
+pytestmark = pytest.mark.skipif(BACKEND != "compiled", reason="the pure-Python backend has ordinary Python objects")
 
 
 def test_the_garbage_collector_ignores_timestamps() -> None:
