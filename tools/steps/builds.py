@@ -7,7 +7,19 @@ import tarfile
 from pathlib import Path
 
 import nox
-from tools.steps.commands import DEBUG, HOME, KAFKA, OPTIMISED, PREVIOUS, PURE, create, install, install_group, uv
+from tools.steps.commands import (
+    DEBUG,
+    HOME,
+    KAFKA,
+    OPTIMISED,
+    PREVIOUS,
+    PURE,
+    WITH_TOOLS,
+    create,
+    install,
+    install_group,
+    uv,
+)
 
 #: These builds run once, and not for a debugger.
 CARGO = {"CARGO_INCREMENTAL": "0", "CARGO_PROFILE_DEV_DEBUG": "false"}
@@ -74,7 +86,9 @@ def install_pure(session: nox.Session, venv: Path, python: str | Path) -> None:
 
 def _install_compiled(session: nox.Session, venv: Path, variables: dict[str, str]) -> None:
     wheels = HOME / "wheels" / venv.name
-    uv(session, "build", "--python", sys.executable, "--wheel", "--clear", "--out-dir", wheels, **variables)
+    # An isolated build has a new path of its interpreter each time, so cargo would compile PyO3 and the binding again.
+    options = ["--python", sys.executable, "--no-build-isolation", "--wheel", "--clear", "--out-dir", wheels]
+    uv(session, "build", *options, **variables, **WITH_TOOLS)
     _install_wheel(session, venv, wheels, sys.executable)
 
 

@@ -18,6 +18,8 @@ PURE = HOME / "pure"
 PREVIOUS = HOME / "previous/venv"
 
 UV = Path(sys.executable).with_name("uv")
+#: With this variable, a build finds uv and maturin.
+WITH_TOOLS = {"PATH": f"{UV.parent}{os.pathsep}{os.environ['PATH']}"}
 #: Versions are pinned, so that a later release of a package can fail only the step newest.
 PINNED = {"UV_CONSTRAINT": "tools/pins/check.txt", "UV_BUILD_CONSTRAINT": "tools/pins/build.txt"}
 UNPINNED = dict.fromkeys(PINNED, "")

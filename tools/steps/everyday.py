@@ -1,10 +1,9 @@
 """The steps that contributors name while they work."""
 
-import os
 import sys
 
 import nox
-from tools.steps.commands import HOME, OPTIMISED, UNPINNED, UV, create, install_group, pytest, uv, uv_variables
+from tools.steps.commands import HOME, OPTIMISED, UNPINNED, WITH_TOOLS, create, install_group, pytest, uv, uv_variables
 from tools.steps.rest import WITHOUT_PREVIOUS, run_manual
 
 #: Each of these folders of ``tests`` is also the name of a step. Folders that need more than the wheel have their own steps.
@@ -32,7 +31,7 @@ def dev(session: nox.Session) -> None:
     venv = HOME / "dev"
     create(session, venv)
     install_group(session, venv, "check-all", "maturin")
-    variables = {"VIRTUAL_ENV": str(venv), "PATH": f"{UV.parent}{os.pathsep}{os.environ['PATH']}"}
+    variables = WITH_TOOLS | {"VIRTUAL_ENV": str(venv)}
     session.run(venv / "bin/maturin", "develop", "--uv", env=uv_variables() | variables, silent=True)
     session.run(venv / "bin/python", "-P", "-m", "pytest", *session.posargs)
 
