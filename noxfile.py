@@ -10,13 +10,19 @@ nox.options.allow_parallel = True
 nox.options.sessions = ["quick"]
 os.environ.setdefault("PROPTEST_RNG_SEED", "20260101")
 
-# nox starts steps in this order. Long steps come first, so that both cores have work until the end.
+# nox starts the steps of a group in this order, as far as their requirements allow.
 QUICK = ["debug", "quick_rust", "quick_python", "lint", "quick_instrument", "demo"]
 FIRST_HALF = ["optimised", "site", "polyglot", "quick_optimised", "slow_python", "instrument", "no_counter", "previous"]
 SECOND_HALF = ["rust", "newest", "orms", "benches", "clippy", "rust_os", "pure", "kafka", "kafka_sweep"]
 RELEASE = [
-    *("figures", "platforms", "all_thread_switches", "pure_commands", "flink"),
-    *("all_requests", "all_system_calls", "fuzz"),
+    "figures",
+    "platforms",
+    "all_thread_switches",
+    "pure_commands",
+    "flink",
+    "all_requests",
+    "all_system_calls",
+    "fuzz",
 ]
 
 
