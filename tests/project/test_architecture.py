@@ -37,7 +37,7 @@ LAYERS = [
 #: The parts of ``flocktime.stream`` from above, as in ARCHITECTURE.md.
 STREAM = [
     *("kafka", "redis", "_table", "_stopping"),
-    *("flink", "_holistic", "query", "_run", "_sql", "_saving", "_engine", "_warnings", "_open_windows"),
+    *("flink", "_holistic", "query", "_run", "_sql", "_saving", "_engine", "_warnings", "_scan", "_open_windows"),
     *("_definition", "folds", "windows", "triggers", "times", "_columns", "outcomes"),
 ]
 #: It may import all layers but the first, and no layer imports it.

@@ -1,4 +1,4 @@
-"""``Scan``: the settings of ``Stream.scan``. ``_open_windows/scanned.py`` runs it."""
+"""``Scan``: the settings of ``Stream.scan``. ``_scan/scanned.py`` runs it."""
 
 from __future__ import annotations
 

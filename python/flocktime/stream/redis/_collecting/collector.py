@@ -15,10 +15,10 @@ from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._engine.asides import check_aside, or_default
-from flocktime.stream._open_windows.scanned import Scanned
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._saving.format import InvalidState
 from flocktime.stream._saving.runs import note_lost_states
+from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream._stopping import Flag, Stopped
 from flocktime.stream._table.setup import check_role
 from flocktime.stream._table.store import CHANGED_QUERY, Store

@@ -12,8 +12,8 @@ from typing import cast
 
 from flocktime._backend import Timestamp
 from flocktime.stream._engine.engine import Engine
-from flocktime.stream._open_windows.scanned import Scanned
 from flocktime.stream._saving.damage import DamagedState
+from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream.redis import _scripts as scripts
 from flocktime.stream.redis._collecting.checkpoints import LATEST_MS, StreamPosition
 from flocktime.stream.redis._collecting.lease import Lease

@@ -12,7 +12,7 @@ from typing import Any, Final
 from flocktime._backend import Timestamp
 from flocktime.stream._definition import WindowedDefinition
 from flocktime.stream._open_windows.base import Panes, new_tuple
-from flocktime.stream._open_windows.stepping import Carried, Entry, Rejection, Stepper, entry_for, packed, unpacked
+from flocktime.stream._scan.stepping import Carried, Entry, Rejection, Stepper, entry_for, packed, unpacked
 from flocktime.stream.folds import Folding
 from flocktime.stream.folds._scan import Scan
 from flocktime.stream.outcomes import Aside, Pane
