@@ -10,11 +10,10 @@ from operator import itemgetter
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
-from flocktime.stream._definition import WindowedDefinition
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._open_windows.base import Panes, new_tuple
 from flocktime.stream._scan.stepping import Carried, Entry, Rejection, Stepper, entry_for, packed, unpacked
 from flocktime.stream.folds import Folding
-from flocktime.stream.folds._scan import Scan
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 
@@ -37,12 +36,9 @@ class Scanned(Panes):
         has_stepped: Whether ``step`` has accepted a record since this run was started or restored.
     """
 
-    def __init__(
-        self, windowed: WindowedDefinition, scale: Microseconds | Numbers, scan: Scan, max_open: int, *, is_batch: bool
-    ) -> None:
-        super().__init__(windowed, scale, Folding(()), max_open)
-        window: Any = windowed.window
-        self.step = scale.ticks(window.size)
+    def __init__(self, scan: ScanDefinition, scale: Microseconds | Numbers, max_open: int, *, is_batch: bool) -> None:
+        super().__init__(scan.windowed, scale, Folding(()), max_open)
+        self.step = scale.ticks(scan.every)
         self.since = None if scan.since is None else scale.moved(scale.read(scan.since), 0)
         self.has_stepped = False
         self._is_batch = is_batch

@@ -15,8 +15,8 @@ from typing import Any, Final
 from flocktime._backend import Timestamp
 from flocktime._common.errors import error_line, short_repr
 from flocktime._process.interrupts import raise_interrupt
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream.folds._copies import SCALARS
-from flocktime.stream.folds._scan import Scan
 from flocktime.stream.times import AFTER_ALL, Microseconds
 
 #: A waiting record: its event time in ticks, its timestamp as an integer or 0, its position in the input, a copy of the
@@ -84,8 +84,8 @@ class Stepper:
         initial: The result of ``packed`` for the first state.
     """
 
-    def __init__(self, scan: Scan, scale: Microseconds) -> None:
-        self._step = scan.function
+    def __init__(self, scan: ScanDefinition, scale: Microseconds) -> None:
+        self._step = scan.step
         self._scale = scale
         self.idle_limit = 4 * AFTER_ALL if scan.expire is None else scale.ticks(scan.expire)
         self.initial = packed(loads(scan.initial))

@@ -12,6 +12,7 @@ from collections.abc import Iterator
 from itertools import takewhile
 from typing import Any
 
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.asides import is_bad_record
 from flocktime.stream._engine.engine import BATCH
 from flocktime.stream._open_windows.base import new_tuple
@@ -47,7 +48,7 @@ class PartitionRun:
     def __init__(
         self, query: Query, decode: Decode, records: Records | None, start: Start, *, number: int, limits: Limits
     ) -> None:
-        if query._scan:
+        if isinstance(query, ScanDefinition):
             raise ValueError(
                 "a scan cannot run on Kafka, because Kafka stores only offsets, from which a restart cannot rebuild the states. "
                 "Run the scan on Redis, or store the results of a window query, and add them up in SQL"

@@ -13,6 +13,7 @@ from typing import Any, Final, Self
 
 from flocktime._backend import Timestamp
 from flocktime._process.monotonic import monotonic
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._run import MAX_OPEN
 from flocktime.stream._saving import runs
@@ -138,7 +139,7 @@ class Checkpoints:
 
     def watch(self) -> Steps[None]:
         """Remember the position of another collector's checkpoint, so that a scan's standby notices if Redis loses it."""
-        if not self._query._scan:
+        if not isinstance(self._query, ScanDefinition):
             return
         names = ["cursor", "position", "clock", "partial_until"]
         values = yield from self._lease.run(scripts.LOAD, *names)

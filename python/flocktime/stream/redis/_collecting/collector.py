@@ -14,6 +14,7 @@ from flocktime._backend import Timestamp
 from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.asides import check_aside, or_default
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._saving.format import InvalidState
@@ -239,7 +240,7 @@ class Collector:
         first_ms = ms_of(batch.entries[0][0]) if batch.entries else None
         if reached.position < 0:
             reached.position = batch.deleted
-            if batch.deleted and self._engine.query._scan:
+            if batch.deleted and isinstance(self._engine.query, ScanDefinition):
                 cause = f"{self._lease.key} has no checkpoint with states, and {self._lease.stream!r} was trimmed"
                 refuse_gap(self._engine, trimmed_until_ms(batch), cause)
             elif batch.deleted:

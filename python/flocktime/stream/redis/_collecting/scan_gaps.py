@@ -11,6 +11,7 @@ from datetime import datetime
 from typing import cast
 
 from flocktime._backend import Timestamp
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._saving.damage import DamagedState
 from flocktime.stream._scan.scanned import Scanned
@@ -26,7 +27,7 @@ def check_losses(lease: Lease, engine: Engine, reached: StreamPosition, earlier:
 
     ``reached`` is the position of the checkpoint in Redis. ``earlier`` is how far the scan is known to have read before.
     """
-    if not engine.query._scan:
+    if not isinstance(engine.query, ScanDefinition):
         return
     lost_cursor = None
     is_ahead = earlier.position > reached.position and earlier.cursor != StreamPosition.cursor
