@@ -280,7 +280,7 @@ def test_a_restored_scan_may_change_its_step_and_its_limits(caplog):
     run.feed([event(1), event(9)])
     patient = fs.Stream(time="at", arrival="received", unit="s", max_delay=60)
     changed = patient.scan(lambda total, _: (total + 10, total + 10), by="key", initial=100, expire=50)
-    records = [{**event(1), "received": 9}, event(10, "b"), event(70)]
+    records = [{**event(0.5), "received": 9}, event(10, "b"), event(70)]
     found = complete(changed.start(state=run.save()), records)
     assert (outputs(found), [each.reason for each in asides(found)]) == ([11, 110, 110], ["late"])
     assert "Each key continues with its saved state" in caplog.text

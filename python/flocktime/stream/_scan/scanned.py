@@ -6,25 +6,30 @@ State changes follow "Signal handlers" in ARCHITECTURE.md. A window closes key b
 from __future__ import annotations
 
 from collections.abc import Iterable
-from operator import itemgetter
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
+from flocktime._process.interrupts import raise_interrupt
+from flocktime._process.log import logger
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._open_windows.base import Panes, new_tuple
-from flocktime.stream._scan.stepping import Carried, Entry, Rejection, Stepper, entry_for, packed, unpacked
+from flocktime.stream._scan.closings import HORIZON_S, Closings
+from flocktime.stream._scan.entries import NEVER_STEPPED, Entry, entry_for, sort
+from flocktime.stream._scan.failures import Failures, release_frames
+from flocktime.stream._scan.states import States
+from flocktime.stream._scan.stepping import Alive, Carried, Rejection, Stepper
 from flocktime.stream.folds import Folding
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 
-_time_of: Final = itemgetter(0)
-_stamp_of: Final = itemgetter(1)
-#: Expired states are deleted this often during one period of ``expire``.
+#: Keys are retired this often during one period of ``expire``, and forgotten this often during one horizon.
 _SWEEPS: Final = 8
 #: A batch keeps all its records in the slice with this number. Each state is then unpickled once, instead of once per window.
 _WHOLE_BATCH: Final = 0
-#: The carried timestamp of a key whose state includes no record yet. A restored run gives that key the current ``initial``.
-_NEVER_STEPPED: Final = -1
+#: At most this many large states stay alive, because an object needs about ten times the memory of its pickle.
+_MOST_ALIVE: Final = 10_000
+#: A warning is logged when the keys reach this share of ``max_open``.
+_CROWDED: Final = 0.8
 
 
 class Scanned(Panes):
@@ -33,139 +38,244 @@ class Scanned(Panes):
     Attributes:
         open: The number of keys that have a state or a waiting record.
         since: Records before this time are ignored. It is in ticks of epoch 0, or ``None``.
-        has_stepped: Whether ``step`` has accepted a record since this run was started or restored.
+        is_repeat: A source sets this flag while it adds a record that the states may already include.
     """
 
     def __init__(self, scan: ScanDefinition, scale: Microseconds | Numbers, max_open: int, *, is_batch: bool) -> None:
         super().__init__(scan.windowed, scale, Folding(()), max_open)
         self.step = scale.ticks(scan.every)
         self.since = None if scan.since is None else scale.moved(scale.read(scan.since), 0)
-        self.has_stepped = False
+        self.is_repeat = False
+        self.failures = Failures()
+        self._any_order = scan.any_order
         self._is_batch = is_batch
         self._stepper = Stepper(scan, scale)
-        self._carried: dict[Any, Carried] = {}
-        #: The windows before this number have closed. It can lag behind the log clock, because empty windows have no timers.
-        self._open_from = BEFORE_ALL
-        #: Open windows that need no check of a record's time.
-        self._accepting: set[int] = set()
+        self._states = States(self._stepper, scale)
+        self._closings = Closings(scale, self.step, self.delay)
+        #: The slices of open windows that need no check of a record's time.
+        self._accepting: dict[int, dict[Any, list[Entry]]] = {}
+        #: The keys whose states may be alive.
+        self._alive: dict[Any, None] = {}
+        #: The exceptions of the window that is closing.
+        self._errors: list[Exception] = []
+        self._warn_from = _CROWDED * max_open
         # A sweep also visits the waiting records, so it must not run more often than they change.
-        self._sweep_every = max(self._stepper.idle_limit // _SWEEPS, self.step, self.delay)
-        self._sweep_at = AFTER_ALL if scan.expire is None or is_batch else BEFORE_ALL
-        self.due = self._sweep_at
+        self._retire_every = max(self._stepper.idle_limit // _SWEEPS, self.step, self.delay)
+        self._retire_at = AFTER_ALL if scan.expire is None or is_batch else BEFORE_ALL
+        self._forget_at = AFTER_ALL if is_batch else BEFORE_ALL
+        self.due = self._forget_at
 
     def add(self, record: Any, time: Any, number: Any, key: Any, clock: Any, stamp: Timestamp | None = None) -> None:  # noqa: PLR0917
         """Let a record wait in its window, or set ``missed``. If an exception occurs, nothing changes."""
         entry = entry_for(record, time, stamp, self.records)
-        if number in self._accepting and (entries := self.slices[number].get(key)):  # the fast path
-            entries += (entry,)
-            self.records += 1
-            return
-        number = int(number)  # This raises ValueError if the record's time is NaN.
+        waiting = self._accepting.get(number)
+        if waiting is not None and clock < self._closings.calm_until and clock - time <= self.delay:  # the fast path
+            if entries := waiting.get(key):
+                entries += (entry,)
+                self.records += 1
+                return
+            if key in self._states.live:
+                waiting[key] = [entry]
+                self.records += 1
+                return
+        self._add_checked(entry, int(number), key, clock)  # ``int`` raises ValueError if the record's time is NaN.
+
+    def _add_checked(self, entry: Entry, own: int, key: Any, clock: Any) -> None:
+        time, states, closings = entry[0], self._states, self._closings
         if self.since is not None and self._scale.moved(time, 0) < self.since:
             self.ignored += 1
             self.records += 1
             return
-        if number < self._open_from or (number + 1) * self.step + self.delay <= clock:
-            self.missed = "late", (self._bounds(number)[:2],)
-            return
-        is_new = key not in self._carried
-        if is_new and self.open >= self.max_open:
-            self.missed = "full", (self._bounds(number)[:2],)
-            return
         if self._is_batch:
             number = _WHOLE_BATCH
+        elif own in self._accepting:
+            number = own
+        elif (number := closings.window_for(own, clock)) != own and self._is_late(entry, own, key, clock):
+            self.missed = "late", (self._bounds(own)[:2],)
+            return
+        if key not in states.live:
+            if len(states.live) >= self._warn_from:
+                self._warn_of_limit()
+            if len(states.live) >= self.max_open:
+                self.missed = "full", (self._bounds(own)[:2],)
+                return
+            states.revive(key, time)
+            self.open = len(states.live)
         if number not in self.slices:
-            self._plan_close(number)
-            self.slices[number] = {}
-            if not self._is_batch and (self.since is None or self.since <= self._scale.moved(number * self.step, 0)):
-                self._accepting.add(number)
+            self._open_window(number)
+        if not self._is_batch and (clock >= closings.calm_until or clock - time > self.delay):
+            closings.note_arrival(number, time, clock)
         entries = self.slices[number].setdefault(key, [])
-        if is_new:
-            self._carried[key] = time, _NEVER_STEPPED, self._stepper.initial
-            self.open += 1
         entries += (entry,)
         self.records += 1
 
-    def _plan_close(self, number: int) -> None:
-        self._plan((number + 1) * self.step + self.delay, number)
+    def _is_late(self, entry: Entry, own: int, key: Any, clock: Any) -> bool:
+        """Whether a record whose own window has closed cannot join a later window."""
+        if self._closings.is_beyond_horizon(own, clock):
+            return True
+        return self._states.has_passed(key, entry[0], entry[1], any_order=self._any_order, is_repeat=self.is_repeat)
+
+    def _warn_of_limit(self) -> None:
+        self._warn_from = AFTER_ALL
+        logger("flocktime.stream").warning(
+            "the scan has %s keys. At max_open=%s, it rejects the records of new keys. "
+            "Raise max_open, set expire, or let step return the state None for a finished key, with initial=None",
+            f"{len(self._states.live):,}",
+            f"{self.max_open:,}",
+        )
+
+    def _open_window(self, number: int) -> None:
+        self.due = min(self.due, self._closings.due(number))
+        self._closings.add(number)
+        self.slices[number] = {}
+        if not self._is_batch and (self.since is None or self.since <= self._scale.moved(number * self.step, 0)):
+            self._accepting[number] = self.slices[number]
 
     def _bounds(self, number: Any) -> tuple[Any, Any, int]:
         start = number * self.step
         return self._scale.show(start), self._scale.show(start + self.step), self._scale.epoch(start)
 
     def advance(self, clock: Any, most: int = 0) -> bool:
-        is_done = super().advance(clock, most)
-        if is_done and self._sweep_at <= clock < AFTER_ALL:
-            self._sweep(clock // self._sweep_every * self._sweep_every)
-        self.due = min(self.due, self._sweep_at)
-        return is_done
+        closings, limit = self._closings, len(self.outcomes) + most
+        due = AFTER_ALL
+        while closings.numbers:
+            if (closes_at := closings.next_time()) > clock:
+                due = closes_at
+                break
+            if most and len(self.outcomes) >= limit:
+                self.due = closes_at
+                return False
+            self._close(closings.begin_to_close())
+            closings.end_closing()
+            while self._errors:
+                release_frames(self._errors.pop())
+        if self._retire_at <= clock < AFTER_ALL:
+            self._retire_expired(clock // self._retire_every * self._retire_every)
+        if self._forget_at <= clock < AFTER_ALL:
+            self._forget(clock)
+        self.open = len(self._states.live)
+        self.due = min(due, self._retire_at, self._forget_at)
+        return True
 
-    def _sweep(self, now: Any) -> None:
-        """Delete the states that have expired for every record that can still arrive. This changes no output."""
-        earliest, has_expired = now - self.delay - self.step, self._stepper.has_expired
-        waiting = set().union(*self.slices.values())
-        kept = {
-            key: each for key, each in self._carried.items() if key in waiting or not has_expired(each[0], earliest)
-        }
-        count = len(kept)
-        self._carried, self.open, self._sweep_at = kept, count, now + self._sweep_every
+    def settled(self, clock: Any) -> Any:
+        """Return the log clock as it would be without a pause: every window that was due by that time has closed."""
+        numbers = self._closings.numbers
+        return min(clock, self._closings.due(numbers[0]) - 1) if numbers else clock
 
-    def _reach(self, number: int, _at: Any) -> None:
-        """Close a window."""
-        self._accepting.discard(number)
-        self._open_from = max(self._open_from, number + 1)
+    def _retire_expired(self, now: Any) -> None:
+        """Retire the keys whose states have expired for every punctual record. This changes no output."""
+        states, waiting = self._states, set().union(*self.slices.values())
+        for key in states.expired(now - self.delay - self.step):
+            if key not in waiting:
+                self._pack(key)
+                if carried := states.live.get(key):
+                    states.retire(key, carried)
+        self._retire_at = now + self._retire_every
+
+    def _forget(self, clock: Any) -> None:
+        period = self._scale.ticks(HORIZON_S) // _SWEEPS
+        now = clock // period * period
+        self.pack_all()
+        self._states.forget(now - self._closings.reach)
+        self._forget_at = now + period
+
+    def _close(self, number: int) -> None:
+        self._accepting.pop(number, None)
         start, end, epoch = self._bounds(number)
-        advance, states, outcomes = self._stepper.advance, self._carried, self.outcomes
+        run, states, outcomes, failures = self._stepper.run, self._states, self.outcomes, self.failures
+        live, is_live_run = states.live, not self._is_batch
         for key, entries in self.slices.get(number, {}).items():
             if len(entries) > 1:
-                _sort(entries)
+                sort(entries)
             elif not entries:
                 continue
-            carried, outputs, times, rejected = advance(states[key], entries)
-            found: list[Pane | Aside] = []
-            if self._is_batch:
-                found += self._panes_of_batch(key, outputs, times)
-            elif outputs:
-                found.append(new_tuple(Pane, (key, start, end, epoch, {"outputs": outputs}, "on-time", 0, ())))
-            if rejected:
-                self._complete_with_asides(key, carried, found, rejected, entries)
+            before = live.get(key) or states.revive(key, entries[0][0])
+            try:
+                carried, outputs, times = run(before, entries, is_live_run)
+            except Exception as error:
+                raise_interrupt(error)
+                carried = None
+            if carried is None:
+                self._close_with_asides(number, key, entries)
                 continue
-            states[key] = carried
-            outcomes += found
+            if failures.is_watching:
+                self._note_success(key, before, entries)
+            if not outputs:
+                panes: Iterable[Pane] = ()
+            elif is_live_run:
+                panes = (new_tuple(Pane, (key, start, end, epoch, {"outputs": outputs}, "on-time", 0, ())),)
+            else:
+                panes = self._panes_of_batch(key, outputs, times)
+            if carried[2] is None or type(carried[2]) is Alive:
+                self._store(key, carried)
+            else:
+                live[key] = carried
+            outcomes += panes
             del entries[:]
-            self.has_stepped = True
         if self._is_batch:
             ordered = sorted(outcomes, key=_place_in_batch)
             outcomes *= 0
             outcomes += ordered
         self.slices.pop(number, None)
 
-    def _complete_with_asides(
-        self, key: Any, carried: Carried, panes: list[Pane | Aside], rejected: list[Rejection], entries: list[Entry]
-    ) -> None:
-        """Store a key's state and outcomes like ``_reach``, and count the rejected records."""
-        asides = [
-            Aside(
-                record,
-                position,
-                "late" if error is None else "bad",
-                (self._bounds(time // self.step)[:2],),
-                None,
-                error,
-            )
-            for (time, _, position, record, _), error in rejected
-        ]
+    def _store(self, key: Any, carried: Carried) -> None:
+        """Replace what a live key carries. That change is the last thing that this method does."""
+        if type(carried[2]) is Alive and key not in self._alive:
+            if len(self._alive) >= _MOST_ALIVE:
+                self.pack_all()
+            self._alive[key] = None
+        if self._states.has_finished(carried):
+            self._states.retire(key, carried)
+        else:
+            self._states.live[key] = carried
+
+    def _note_success(self, key: Any, before: Carried, entries: list[Entry]) -> None:
+        self.failures.note_success(key, had_state=not self._stepper.has_expired(before[0], entries[0][0]))
+
+    def _close_with_asides(self, number: int, key: Any, entries: list[Entry]) -> None:
+        """Step a key's records like ``_close``, although some of them fail."""
+        self._pack(key)
+        before = self._states.live.get(key) or self._states.revive(key, entries[0][0])
+        (carried, outputs, times), rejected = self._stepper.recover(before, entries)
+        if len(rejected) < len(entries):
+            self._note_success(key, before, entries)
+        panes = []
+        if self._is_batch:
+            panes = self._panes_of_batch(key, outputs, times)
+        elif outputs:
+            panes = [Pane(key, *self._bounds(number), {"outputs": outputs}, "on-time", 0, ())]
+        self._store_with_asides(key, carried, rejected)
+        self.outcomes += panes
+        del entries[:]
+
+    def _store_with_asides(self, key: Any, carried: Carried, rejected: list[Rejection]) -> None:
+        """Replace what a live key carries, and report the records that its state lacks."""
+        asides = []
+        for (time, _, position, record, _), error in rejected:
+            windows = (self._bounds(time // self.step)[:2],)
+            asides.append(Aside(record, position, "late" if error is None else "bad", windows, None, error))
         bad = [each for each in asides if each.reason == "bad"]
         late_count, bad_count = len(asides) - len(bad), len(bad)
-        has_stepped = len(rejected) < len(entries)
-        self._carried[key] = carried
-        self.outcomes += (*asides, *panes)
-        del entries[:]
+        if bad:
+            self.failures.note_failure(key)
+            self._errors += (error for _, error in rejected if error is not None)
+        self._store(key, carried)
+        self.outcomes += asides
         self.overtaken += late_count
         self.failed += bad_count
-        self.has_stepped |= has_stepped
         if bad and self.first_failure is None:
             self.first_failure = bad[0]
+
+    def _pack(self, key: Any) -> None:
+        carried = self._states.live.get(key)
+        if carried is not None and type(carried[2]) is Alive:
+            self._store_with_asides(key, *self._stepper.pack(carried))
+
+    def pack_all(self) -> None:
+        """Pickle the states that are alive. This adds an aside for each record that has made that impossible."""
+        for key in self._alive:
+            self._pack(key)
+        self._alive = {}
 
     def _panes_of_batch(self, key: Any, outputs: list[Any], times: list[Any]) -> list[Pane]:
         by_window: dict[Any, list[Any]] = {}
@@ -177,46 +287,46 @@ class Scanned(Panes):
         ]
 
     def keys(self) -> Iterable[Any]:
-        return self._carried
+        self.pack_all()  # Undoing a record can finish a key.
+        return self._states.live
 
     def latest_panes(self) -> list[Pane]:
         return []
 
     def to_data(self) -> dict[str, Any]:
+        self.pack_all()
         return {
             **self._shared_to_data({}),
+            **self._states.to_data(),
+            **self._closings.to_data(),
             "slices": {},
             "windows": [],
-            # The states are unpacked, because a nested pickle would escape the check of a checkpoint's classes.
-            "states": [(key, time, stamp, unpacked(state)) for key, (time, stamp, state) in self._carried.items()],
             "entries": self.slices,
-            "open_from": self._open_from,
             "since": self.since,
             "totals": (self.ignored, self.overtaken, self.failed),
         }
 
     def restore(self, data: dict[str, Any]) -> None:
-        for key, time, stamp, state in data["states"]:
-            self._carried[key] = time, stamp, self._stepper.initial if stamp == _NEVER_STEPPED else packed(state)
-        self.open = len(self._carried)
-        self.slices = data["entries"]
-        self._open_from = data["open_from"]
+        states = self._states
+        states.restore(data)
+        self._closings.restore(data)
         # A later value would skip records that the saved states need.
         self.since = data["since"]
         self.ignored, self.overtaken, self.failed = data["totals"]
+        self.slices = data["entries"]
         for number in self.slices:
-            self._plan_close(number)
+            self._closings.add(number)
+        waiting = set().union(*self.slices.values())
+        for key in [key for key, carried in states.live.items() if states.has_finished(carried) and key not in waiting]:
+            states.retire(key, states.live[key])
+        self.open = len(states.live)
+        initial = self._stepper.initial
+        self.failures = Failures(
+            key for key, (_, stamp, state) in states.live.items() if stamp != NEVER_STEPPED and state != initial
+        )
 
     def retime(self, earlier: Panes, clock: Any) -> None:
-        """Do nothing, because ``restore`` has set the timers. The next record or tick closes the windows that are due."""
-
-
-def _sort(entries: list[Entry]) -> None:
-    """Sort by timestamp. If some records have none, sort by time, and let the timestamps and then the arrivals break ties."""
-    if any(map(_stamp_of, entries)):
-        entries.sort(key=_stamp_of)
-    if not _stamp_of(entries[0]):
-        entries.sort(key=_time_of)
+        """Do nothing, because the next record or tick closes the windows that are due."""
 
 
 def _place_in_batch(outcome: Pane | Aside) -> tuple[Any, ...]:

@@ -1,35 +1,51 @@
 """Passes the records of one key through the ``step`` function of a scan, so that an exception changes nothing.
 
-Between two windows, a state is a pickle or an immutable value. ``step`` therefore works on private copies of the state and the
+Between two windows, a state is an immutable value, a pickle, or ``Alive``. ``step`` works on private copies of the state and the
 record, which are discarded if ``step`` or a signal handler raises an exception.
 """
 
 from __future__ import annotations
 
-from copy import deepcopy
-from datetime import date, datetime, timedelta
-from decimal import Decimal
 from pickle import dumps, loads
-from typing import Any, Final
+from typing import Any, Final, NamedTuple
 
-from flocktime._backend import Timestamp
-from flocktime._common.errors import error_line, short_repr
+from flocktime._common.errors import short_repr
 from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._definition import ScanDefinition
+from flocktime.stream._scan.entries import IMMUTABLE, Entry, copied, precedes
+from flocktime.stream._scan.failures import release_frames
 from flocktime.stream.folds._copies import SCALARS
 from flocktime.stream.times import AFTER_ALL, Microseconds
 
-#: A waiting record: its event time in ticks, its timestamp as an integer or 0, its position in the input, a copy of the
-#: record, and whether that copy is a dictionary of immutable values.
-Entry = tuple[Any, int, int, Any, bool]
-#: What a key carries to its next window: the time and the timestamp of its latest record, and the result of ``packed``.
+#: What a key carries to its next window: the time and the timestamp of its latest record, and its state.
 Carried = tuple[Any, int, Any]
 #: A record that is not in the state, and the exception. The exception is ``None`` if the record came too late.
 Rejection = tuple[Entry, Exception | None]
+#: What a key carries after some records, their outputs, and the event time of each output.
+Stepped = tuple[Carried, list[Any], list[Any]]
 
-_IMMUTABLE: Final = SCALARS | {Decimal, Timestamp, date, datetime, timedelta}
 #: States of these types need no pickle. A state of type ``bytes`` does, because it would look like one.
 _UNPACKED: Final = SCALARS - {bytes}
+#: A state stays alive if its pickle has at least this size.
+_LARGE_BYTES: Final = 1024
+#: A large state is pickled again after one record for each this many bytes, so the cost of a record is constant.
+_BYTES_PER_RECORD: Final = 64
+
+
+class Alive(NamedTuple):
+    """A large state that stays unpickled, because pickling it after each window would take quadratic time.
+
+    Attributes:
+        base: What the key carried when its state was last pickled.
+        log: The records since then, from which the state is computed again after a failure. Later versions of the state share
+            this list, so only the first ``length`` records count.
+        current: A list with the state. It is empty after a step has taken the state, and failed.
+    """
+
+    base: Carried
+    log: list[Entry]
+    length: int
+    current: list[Any]
 
 
 def packed(state: Any) -> Any:
@@ -38,38 +54,6 @@ def packed(state: Any) -> Any:
 
 def unpacked(state: Any) -> Any:
     return loads(state) if type(state) is bytes else state
-
-
-def _copied(value: Any) -> Any:
-    """Return a deep copy. For JSON, this function is several times as fast as ``deepcopy``."""
-    kind = type(value)
-    if kind is dict:
-        if _IMMUTABLE.issuperset(map(type, value.values())):
-            return value.copy()
-        return {name: _copied(each) for name, each in value.items()}
-    if kind is list or kind is tuple:
-        return value[:] if _IMMUTABLE.issuperset(map(type, value)) else kind(map(_copied, value))
-    if kind in _IMMUTABLE or kind.__module__ == "sqlite3":  # A sqlite3.Row is immutable, and cannot be copied.
-        return value
-    return deepcopy(value)
-
-
-def entry_for(record: Any, time: Any, stamp: Timestamp | None, position: int) -> Entry:
-    """Copy a record that will wait, because its source may reuse the object for the next record."""
-    number = stamp.to_int() if stamp else 0
-    if type(record) is dict:
-        for value in record.values():  # For a few fields, a loop is faster than issuperset().
-            if type(value) not in _IMMUTABLE:
-                break
-        else:
-            return time, number, position, record.copy(), True
-    try:
-        return time, number, position, _copied(record), False
-    except Exception as error:
-        raise_interrupt(error)
-        raise ValueError(
-            f"a scan cannot copy this record ({error_line(repr(error))}), so pass a dict of standard values instead"
-        ) from error
 
 
 class _Overtaken(Exception):
@@ -86,6 +70,7 @@ class Stepper:
 
     def __init__(self, scan: ScanDefinition, scale: Microseconds) -> None:
         self._step = scan.step
+        self._any_order = scan.any_order
         self._scale = scale
         self.idle_limit = 4 * AFTER_ALL if scan.expire is None else scale.ticks(scan.expire)
         self.initial = packed(loads(scan.initial))
@@ -94,37 +79,85 @@ class Stepper:
         """Whether a state from the time ``latest`` has expired at ``time``. A new epoch does not count as a pause."""
         return bool(self._scale.moved(time, 0) - self._scale.moved(latest, 0) >= self.idle_limit)
 
-    def advance(self, carried: Carried, entries: list[Entry]) -> tuple[Carried, list[Any], list[Any], list[Rejection]]:
-        """Return what the key carries after these sorted records, the outputs, their event times, and the rejected records."""
+    def run(self, carried: Carried, entries: list[Entry], may_stay_alive: bool) -> Stepped:
+        """Apply sorted records to what a key carries. If this raises an exception, call ``recover``."""
         step, idle_limit = self._step, self.idle_limit
         latest_time, latest_stamp, state = carried
         outputs, times = [], []
-        try:
-            state = unpacked(state)
-            for time, stamp, _, record, is_flat in entries:
-                if 0 < stamp < latest_stamp:
-                    raise _Overtaken
+        alive = None
+        if type(state) is bytes:
+            if len(state) >= _LARGE_BYTES:
+                alive = Alive(carried, [], 0, [])
+            state = loads(state)
+        elif type(state) is Alive:
+            alive = state
+            state = alive.current.pop()
+        for time, stamp, _, record, is_flat in entries:
+            if (time >= latest_time and stamp >= latest_stamp) or not precedes(time, stamp, latest_time, latest_stamp):
                 if time - latest_time >= idle_limit and self.has_expired(latest_time, time):
                     state = unpacked(self.initial)
                 latest_time, latest_stamp = time, stamp
-                returned = step(state, record.copy() if is_flat else _copied(record))
-                if not isinstance(returned, tuple) or len(returned) != 2:
-                    raise TypeError(
-                        f"step must return a tuple of the new state and an output or None, not {short_repr(returned)}"
-                    )
-                state, output = returned
-                if output is not None:
-                    # An output may contain a part of the state, which the next step modifies.
-                    needs_copy = type(output) not in _IMMUTABLE and type(state) not in _UNPACKED
-                    outputs.append(_copied(output) if needs_copy else output)
-                    times.append(time)
-            return (latest_time, latest_stamp, packed(state)), outputs, times, []
-        except Exception as error:
-            raise_interrupt(error)
-            if len(entries) == 1:
-                return carried, [], [], [(entries[0], None if type(error) is _Overtaken else error)]
-        # Find the bad records by bisection, because pickling a large state after each record would be too slow.
-        middle = len(entries) // 2
-        carried, outputs, times, rejected = self.advance(carried, entries[:middle])
-        carried, later_outputs, later_times, later_rejected = self.advance(carried, entries[middle:])
-        return carried, outputs + later_outputs, times + later_times, rejected + later_rejected
+            elif not self._any_order:
+                raise _Overtaken
+            returned = step(state, record.copy() if is_flat else copied(record))
+            if not isinstance(returned, tuple) or len(returned) != 2:
+                raise TypeError(
+                    f"step must return a tuple of the new state and an output or None, not {short_repr(returned)}"
+                )
+            state, output = returned
+            if output is not None:
+                # An output may contain a part of the state, which the next step modifies.
+                needs_copy = type(output) not in IMMUTABLE and type(state) not in _UNPACKED
+                outputs.append(copied(output) if needs_copy else output)
+                times.append(time)
+        if type(state) in _UNPACKED:
+            return (latest_time, latest_stamp, state), outputs, times
+        if alive is None or not may_stay_alive:
+            return (latest_time, latest_stamp, dumps(state)), outputs, times
+        base, log, length, _ = alive
+        log[length:] = entries
+        if len(log) * _BYTES_PER_RECORD >= len(base[2]):
+            base, log = (latest_time, latest_stamp, dumps(state)), []
+        return (latest_time, latest_stamp, Alive(base, log, len(log), [state])), outputs, times
+
+    def recover(self, carried: Carried, entries: list[Entry]) -> tuple[Stepped, list[Rejection]]:
+        """Like ``run``, but omit the records that fail, and return them too.
+
+        Bisection finds them, because pickling a large state after each record would be too slow.
+        """
+        carried, rejected = self.pack(carried)
+        outputs, times = [], []
+        parts = [entries]
+        while parts:
+            part = parts.pop()
+            try:
+                carried, own_outputs, own_times = self.run(carried, part, may_stay_alive=False)
+            except Exception as error:
+                raise_interrupt(error)
+                if len(part) > 1:
+                    middle = len(part) // 2
+                    parts += part[middle:], part[:middle]
+                elif type(error) is _Overtaken:
+                    rejected.append((part[0], None))
+                else:
+                    release_frames(error)
+                    rejected.append((part[0], error))
+            else:
+                outputs += own_outputs
+                times += own_times
+        return (carried, outputs, times), rejected
+
+    def pack(self, carried: Carried) -> tuple[Carried, list[Rejection]]:
+        """Pickle a state that is alive. If records have made that impossible, undo them, and return them too."""
+        time, stamp, alive = carried
+        if type(alive) is not Alive:
+            return carried, []
+        if not alive.length:
+            return alive.base, []
+        if alive.current:
+            try:
+                return (time, stamp, dumps(alive.current[0])), []
+            except Exception as error:  # The replay below reports this error, with the record that has caused it.
+                raise_interrupt(error)
+        (carried, _, _), rejected = self.recover(alive.base, alive.log[: alive.length])
+        return carried, rejected

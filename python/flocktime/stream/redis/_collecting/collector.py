@@ -218,9 +218,13 @@ class Collector:
         )
         # If every entry so far was bad, the query is probably wrong. Save no checkpoint, so that the corrected query reads
         # these entries again.
-        if are_all_bad or self._has_scan_only_failed():
+        windows = self._engine.windows
+        objection = windows.failures.objection() if isinstance(windows, Scanned) else None
+        if are_all_bad:
+            objection = "all entries have been bad"
+        if objection:
             place = "the calls of aside" if self._has_aside else "flocktime_asides"
-            self._lease.warn("all entries have been bad, so no checkpoint is stored. For the errors, see %s", place)
+            self._lease.warn("%s, so no checkpoint is stored. For the errors, see %s", objection, place)
             return
         yield from self._sink.save(self._engine, self._reached)
         self._is_saved = True
@@ -228,11 +232,6 @@ class Collector:
         matches = report.records - self._engine.omitted
         if matches > 0 and report.bad == matches:
             self._warnings.bad_matches_stored(report.bad)
-
-    def _has_scan_only_failed(self) -> bool:
-        """Whether a scan's ``step`` has failed for every record since this collector took over, as it does after a typo."""
-        windows = self._engine.windows
-        return isinstance(windows, Scanned) and windows.first_failure is not None and not windows.has_stepped
 
     def _check(self, batch: Batch) -> None:
         """Raise ``RecordsDeleted`` if unread entries were deleted, and warn if arrival times are behind the log clock."""

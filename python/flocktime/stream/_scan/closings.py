@@ -1,0 +1,112 @@
+"""``Closings``: when each window of a scan closes.
+
+A window normally closes ``max_delay`` after its end. After an outage, the writers send their backlogs one after another, so a
+window waits for them: it closes ``max_delay`` after the arrival of its latest *suspect* record. A record is suspect if its delay
+exceeds ``max_delay``, or if it arrives within ``max_delay`` after a silence. Windows close in order, so later windows wait too.
+
+All of this depends only on the records and their arrivals, and not on ticks. A replay therefore gives the same panes.
+"""
+
+from __future__ import annotations
+
+from heapq import heappop, heappush
+from typing import Any, Final
+
+from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds
+
+#: A record is late if it arrives this long after its window was due, whatever its key.
+HORIZON_S: Final = 3600
+#: A window waits for at most this multiple of ``max_delay``. Otherwise a writer that always lags would stop all output.
+_LONGEST_PAUSE: Final = 4
+
+
+class Closings:
+    """The open windows of a scan, by number. Times are in ticks.
+
+    Attributes:
+        numbers: A heap of the windows that have something to do when they close. A number can occur twice.
+        calm_until: A record that arrives before this time, and within ``max_delay``, needs no call of ``note_arrival``.
+        reach: No record that is still accepted, or still waits, is older than the log clock by more than this.
+    """
+
+    def __init__(self, scale: Microseconds, step: Any, delay: Any) -> None:
+        self._step = step
+        self._delay = delay
+        self._second = scale.ticks(1)
+        self._horizon = scale.ticks(HORIZON_S)
+        self.numbers: list[int] = []
+        self.calm_until = BEFORE_ALL
+        self.reach = step + delay + _LONGEST_PAUSE * delay + self._horizon
+        #: The windows before this number have closed. It can lag behind the log clock, because empty windows are not listed.
+        self._open_from = BEFORE_ALL
+        #: The closing time of each window that waits for a backlog.
+        self._postponed: dict[int, Any] = {}
+        #: The end of the second with the latest arrival. A silence is a whole second without an arrival.
+        self._heard_until = AFTER_ALL
+        #: Until this time, every record is suspect.
+        self._wary_until = BEFORE_ALL
+
+    def due(self, number: int) -> Any:
+        """Return the time at which a window closes unless it is postponed."""
+        return (number + 1) * self._step + self._delay
+
+    def next_time(self) -> Any:
+        """Return the time at which the first window in ``numbers`` closes."""
+        number = self.numbers[0]
+        return self._postponed.get(number, self.due(number))
+
+    def add(self, number: int) -> None:
+        heappush(self.numbers, number)
+
+    def begin_to_close(self) -> int:
+        """Return the number of the first window, which accepts no further record."""
+        number = self.numbers[0]
+        self._open_from = max(self._open_from, number + 1)
+        return number
+
+    def end_closing(self) -> None:
+        self._postponed.pop(self.numbers[0], None)
+        heappop(self.numbers)
+
+    def window_for(self, number: int, clock: Any) -> int:
+        """Return ``number`` if that window is open, and otherwise the first open window."""
+        if number >= self._open_from and clock < self.due(number):
+            return number
+        first = int((clock - self._delay) // self._step)
+        if self.due(first) <= clock:  # Correct for floating-point error: 2.3 - 0.3 is a little less than 2.
+            first += 1
+        if self.numbers:
+            first = min(first, self.numbers[0])
+        return max(number, first, int(self._open_from))
+
+    def is_beyond_horizon(self, number: int, clock: Any) -> bool:
+        return bool(clock >= self.due(number) + self._horizon)
+
+    def note_arrival(self, number: int, time: Any, clock: Any) -> None:
+        """Record that a record joins this window, and postpone the window if the record is suspect."""
+        if clock >= self._heard_until + self._second:
+            self._wary_until = clock + self._delay
+        is_wary = clock < self._wary_until
+        heard_until = (clock // self._second + 1) * self._second
+        self._heard_until = heard_until
+        self.calm_until = BEFORE_ALL if is_wary else heard_until
+        if is_wary or clock - time > self._delay:
+            due = self.due(number)
+            until = min(clock + self._delay, due + _LONGEST_PAUSE * self._delay)
+            if until > due:
+                self._postponed[number] = until
+
+    def to_data(self) -> dict[str, Any]:
+        return {
+            "open_from": self._open_from,
+            "postponed": self._postponed,
+            "heard_until": self._heard_until,
+            "wary_until": self._wary_until,
+        }
+
+    def restore(self, data: dict[str, Any]) -> None:
+        self._open_from = data["open_from"]
+        # A greater ``max_delay`` can have made a window's normal time the later one.
+        self._postponed = {number: at for number, at in data.get("postponed", {}).items() if at > self.due(number)}
+        self._heard_until = data.get("heard_until", AFTER_ALL)
+        self._wary_until = data.get("wary_until", BEFORE_ALL)

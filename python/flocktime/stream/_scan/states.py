@@ -1,0 +1,101 @@
+"""``States``: what each key of a scan carries, from its first record until no delayed record can need it any more."""
+
+from __future__ import annotations
+
+from typing import Any
+
+from flocktime.stream._scan.entries import NEVER_STEPPED, precedes
+from flocktime.stream._scan.stepping import Carried, Stepper, packed, unpacked
+from flocktime.stream.times import BEFORE_ALL, Microseconds
+
+
+class States:
+    """The keys of a scan. A key is *retired* once it has finished or its state has expired, and is forgotten after the horizon.
+
+    A delayed record can still need a retired key. It must not reopen a finished order, and it continues an expired state if
+    it is older than the expiry.
+
+    Attributes:
+        live: The keys that count towards ``max_open``.
+        retired: The other known keys. If an interruption leaves a key in both dictionaries, ``live`` applies.
+    """
+
+    def __init__(self, stepper: Stepper, scale: Microseconds) -> None:
+        self._stepper = stepper
+        self._scale = scale
+        self.live: dict[Any, Carried] = {}
+        self.retired: dict[Any, Carried] = {}
+        #: The time and the timestamp of the latest record of all forgotten keys. An unknown key may be one of them.
+        self._forgotten: tuple[Any, int] = (BEFORE_ALL, 0)
+
+    def has_finished(self, carried: Carried) -> bool:
+        return carried[2] is None and self._stepper.initial is None
+
+    def has_passed(self, key: Any, time: Any, stamp: int, *, any_order: bool, is_repeat: bool) -> bool:
+        """Whether a delayed record is late for its key. With ``is_repeat``, the state may include the record already."""
+        carried = self.live.get(key) or self.retired.get(key)
+        if carried is None or carried[1] == NEVER_STEPPED:
+            return precedes(time, stamp, *self._forgotten)
+        latest_time, latest_stamp, _ = carried
+        if is_repeat:
+            return not precedes(latest_time, latest_stamp, time, stamp)
+        return not any_order and precedes(time, stamp, latest_time, latest_stamp)
+
+    def revive(self, key: Any, time: Any) -> Carried:
+        """Make a retired or unknown key live, for a record of this time."""
+        carried = self.retired.get(key)
+        if carried is None:
+            carried = self.live[key] = time, NEVER_STEPPED, self._stepper.initial
+        else:
+            self.live[key] = carried
+            del self.retired[key]
+        return carried
+
+    def retire(self, key: Any, carried: Carried) -> None:
+        self.retired[key] = carried
+        del self.live[key]
+
+    def expired(self, time: Any) -> list[Any]:
+        """Return the live keys whose states have expired at this time."""
+        has_expired = self._stepper.has_expired
+        return [key for key, carried in self.live.items() if has_expired(carried[0], time)]
+
+    def forget(self, earliest: Any) -> None:
+        """Forget the retired keys that make no difference to a record of this time or later."""
+        moved, has_expired = self._scale.moved, self._stepper.has_expired
+        forgotten_time, forgotten_stamp = self._forgotten
+        kept = {}
+        for key, carried in self.retired.items():
+            time, stamp, _ = carried
+            if has_expired(time, earliest) or (self.has_finished(carried) and moved(time, 0) < moved(earliest, 0)):
+                forgotten_time, forgotten_stamp = max(forgotten_time, time), max(forgotten_stamp, stamp)
+            else:
+                kept[key] = carried
+        self.retired, self._forgotten = kept, (forgotten_time, forgotten_stamp)
+
+    def to_data(self) -> dict[str, Any]:
+        """Return the saved form. No state may be alive."""
+        finished, expired = [], []
+        for key, carried in self.retired.items():
+            time, stamp, state = carried
+            if self.has_finished(carried):
+                finished.append((key, time, stamp))
+            else:
+                expired.append((key, time, stamp, unpacked(state)))
+        return {
+            # The states are unpacked, because a nested pickle would escape the check of a checkpoint's classes.
+            "states": [(key, time, stamp, unpacked(state)) for key, (time, stamp, state) in self.live.items()],
+            "expired": expired,
+            "finished": finished,
+            "forgotten": self._forgotten,
+        }
+
+    def restore(self, data: dict[str, Any]) -> None:
+        """Restore the result of ``to_data``. A key without a state of its own gets the current ``initial``."""
+        initial = self._stepper.initial
+        for key, time, stamp in data.get("finished", ()):
+            self.retired[key] = time, stamp, initial
+        for name, keys in ("expired", self.retired), ("states", self.live):
+            for key, time, stamp, state in data.get(name, ()):
+                keys[key] = time, stamp, initial if stamp == NEVER_STEPPED else packed(state)
+        self._forgotten = data["forgotten"]
