@@ -2,12 +2,17 @@
 
 from __future__ import annotations
 
+import builtins
+import pickle
 import socket
+import sys
+from collections import OrderedDict, defaultdict, deque
 from contextlib import closing
 from dataclasses import dataclass
-from datetime import UTC, datetime
+from datetime import UTC, datetime, time
 from decimal import Decimal
 from enum import Enum
+from types import SimpleNamespace
 from uuid import UUID
 from zoneinfo import ZoneInfo
 
@@ -16,6 +21,7 @@ import redis
 
 import flocktime.stream as fs
 from flocktime import Clock, Timestamp
+from flocktime.stream._saving.classes import restricted_loader
 from flocktime.stream.redis import Writer, results
 from tests.redis_streams.collecting import (
     CHECKPOINT,
@@ -28,6 +34,7 @@ from tests.redis_streams.collecting import (
     slow_sink,
     wait_for_checkpoint,
 )
+from tests.redis_streams.following import FUTURE
 from tests.redis_streams.server import connect
 
 
@@ -204,3 +211,38 @@ def test_a_session_that_has_lasted_a_day_is_reported_once(client, collect, caplo
     for order in range(2):
         wait_for_checkpoint(client, fill(client, 1, order=order))
     assert caplog.text.count(f"the session of 'probe' has been open for {hours} hours") == count
+
+
+def test_all_missing_classes_are_reported_at_once(client, collect):
+    """The list also has the classes within other missing classes, and those of a record that waits in a scan."""
+    record = SimpleNamespace(by=OrderedDict(a=deque([{Tenant("a")}])), plan=Plan.FREE, at=time(1, tzinfo=UTC))
+    query = fs.Stream().scan(lambda state, _: (state, None), expire=None, every=3600)
+    fill(client, 1, start=FUTURE)
+    listed = rf"values: {__name__}.Plan, {__name__}.Tenant, types.SimpleNamespace\. .*records that wait"
+    with pytest.raises(fs.InvalidState, match=listed):
+        collect(query, decode=lambda _: record).join()
+    with pytest.raises(fs.InvalidState, match=rf"values: {__name__}.Tenant\. "):
+        collect(query, decode=lambda _: record, classes=[SimpleNamespace, Plan]).join()
+
+
+def test_common_parts_of_states_and_models_need_no_list():
+    """A ``defaultdict(str)`` refers to ``str``, and pydantic gives each time that it parses its own class of time zone."""
+    values = [defaultdict(str, a="b"), pytest.importorskip("pydantic_core").TzInfo(3600)]
+    if sys.version_info >= (3, 15):
+        values.append(builtins.frozendict(n=1))
+    assert restricted_loader([])(pickle.dumps(values)) == values
+
+
+def test_a_restart_can_raise_max_open(client, collect):
+    """The open windows survive that restart."""
+    query = fs.Stream().window(fs.Session(3600), by="key", early=fs.Count(1)).agg(n=fs.count())
+    for key in "abc":
+        fill(client, 1, key=key)
+    small = collect(query, max_open=2)
+    small.until(lambda: small.asides).stop()
+    assert [(aside.record["key"], aside.reason) for aside in small.asides] == [("c", "full")]
+    for key in "ac":
+        fill(client, 1, key=key)
+    assert collect(query, max_open=3).reach(3).asides == []
+    with pytest.raises(ValueError, match="max_open"):
+        collect(query, max_open=0)

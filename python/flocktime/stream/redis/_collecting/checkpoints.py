@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import re
 import shlex
+import sys
 from collections.abc import Iterable, Mapping
 from contextlib import suppress
 from dataclasses import asdict, dataclass
@@ -12,16 +13,16 @@ from itertools import chain
 from typing import Any, Final, Self
 
 from flocktime._backend import Timestamp
+from flocktime._common.arguments import integer
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.engine import Engine
-from flocktime.stream._run import MAX_OPEN
 from flocktime.stream._saving import runs
+from flocktime.stream._saving.classes import restricted_loader
 from flocktime.stream._saving.damage import Damage, DamagedState, checked_field
 from flocktime.stream._saving.format import InvalidState, decode, encode, is_intact
 from flocktime.stream.query import Query
 from flocktime.stream.redis import _scripts as scripts
-from flocktime.stream.redis._collecting.classes import restricted_loader
 from flocktime.stream.redis._collecting.lease import Lease
 from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.times import Duration, duration
@@ -91,13 +92,16 @@ def _decoded(value: bytes) -> int | str:
 class Checkpoints:
     """The stored state of one query."""
 
-    def __init__(self, lease: Lease, query: Query, classes: Iterable[type], retention: Duration | None) -> None:
+    def __init__(
+        self, lease: Lease, query: Query, classes: Iterable[type], retention: Duration | None, max_open: int
+    ) -> None:
         if not isinstance(query, Query):
             raise TypeError(f"query must be the result of Stream(...).window(...).agg(...), not {type(query).__name__}")
         if query.windowed.stream.arrival is not None:
             raise ValueError("arrival must not be set: for Redis, it is the time in the entry's id")
         self._lease = lease
         self._query = query
+        self._max_open = integer("max_open", max_open, 1, sys.maxsize)
         self._loads = restricted_loader(classes)
         self._retention_ms = None if retention is None else round(1000 * duration("retention", retention))
         #: Whether ``trim`` has withdrawn an earlier retention of this name since the latest ``load``.
@@ -114,7 +118,7 @@ class Checkpoints:
         self.furthest = StreamPosition()
 
     def empty(self) -> tuple[Engine, StreamPosition]:
-        return Engine(self._query, MAX_OPEN, stamped=True), StreamPosition()
+        return Engine(self._query, self._max_open, stamped=True), StreamPosition()
 
     def load(self) -> Steps[tuple[Engine, StreamPosition]]:
         self._has_withdrawn = False
