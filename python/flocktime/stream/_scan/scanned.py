@@ -5,14 +5,14 @@ State changes follow "Signal handlers" in ARCHITECTURE.md. A window closes key b
 
 from __future__ import annotations
 
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import logger
 from flocktime.stream._definition import ScanDefinition
-from flocktime.stream._open_windows.base import Panes, new_tuple
+from flocktime.stream._open_windows.base import OutOfTime, Panes, new_tuple
 from flocktime.stream._scan.closings import HORIZON_S, Closings
 from flocktime.stream._scan.entries import NEVER_STEPPED, Entry, entry_for, sort
 from flocktime.stream._scan.failures import Failures, release_frames
@@ -145,7 +145,11 @@ class Scanned(Panes):
             if most and len(self.outcomes) >= limit:
                 self.due = closes_at
                 return False
-            self._close(closings.begin_to_close())
+            try:
+                self._close(closings.begin_to_close())
+            except OutOfTime:
+                self.due = closes_at
+                return False
             closings.end_closing()
             while self._errors:
                 release_frames(self._errors.pop())
@@ -184,7 +188,10 @@ class Scanned(Panes):
         start, end, epoch = self._bounds(number)
         run, states, outcomes, failures = self._stepper.run, self._states, self.outcomes, self.failures
         live, is_live_run = states.live, not self._is_batch
-        for key, entries in self.slices.get(number, {}).items():
+        waiting: Iterable[tuple[Any, list[Entry]]] = self.slices.get(number, {}).items()
+        if self.is_out_of_time is not None:
+            waiting = _in_time(waiting, self.is_out_of_time)
+        for key, entries in waiting:
             if len(entries) > 1:
                 sort(entries)
             elif not entries:
@@ -327,6 +334,17 @@ class Scanned(Panes):
 
     def retime(self, earlier: Panes, clock: Any) -> None:
         """Do nothing, because the next record or tick closes the windows that are due."""
+
+
+def _in_time(
+    waiting: Iterable[tuple[Any, list[Entry]]], is_out_of_time: Callable[[], bool]
+) -> Iterator[tuple[Any, list[Entry]]]:
+    """Yield the keys that still have records. Raise ``OutOfTime`` only after such a key, so that each attempt makes progress."""
+    for key, entries in waiting:
+        if entries:
+            yield key, entries
+            if is_out_of_time():
+                raise OutOfTime
 
 
 def _place_in_batch(outcome: Pane | Aside) -> tuple[Any, ...]:

@@ -8,6 +8,7 @@ import shlex
 from collections.abc import Callable, Iterator
 from contextlib import suppress
 from functools import partial
+from itertools import chain
 from typing import Final
 
 from flocktime._backend import Timestamp
@@ -137,6 +138,7 @@ class Collector:
                 yield from self._lease.pause()
         self._engine, self._reached = yield from self._sink.resume(self._engine)
         self._refuse_if_followed()
+        self._engine.windows.is_out_of_time = self._lease.is_renewal_due
         undelivered = len(self._engine.windows.outcomes)
         if not self._has_aside:
             self._sink.claim_asides(self._engine, lambda _: None)
@@ -179,7 +181,7 @@ class Collector:
                 batch = Batch.from_reply((yield from self._lease.run_as_owner(READ, self._reached.cursor)))
                 self._check(batch)
                 self._sink.note_batch(batch)
-                self._add(batch)
+                yield from self._add(batch)
                 self._check_query(batch)
                 is_at_end = batch.is_last
                 self._sink.advance(len(batch.entries), is_at_end=is_at_end)
@@ -292,7 +294,7 @@ class Collector:
             every_s=0,
         )
 
-    def _add(self, batch: Batch) -> None:
+    def _add(self, batch: Batch) -> Steps[None]:
         reached = self._reached
         origins = Origins(self._engine.windows.records)
         records = self._records(batch, origins)
@@ -303,18 +305,28 @@ class Collector:
             # and also raises ``WrongTime``. The aside already reports the problem, so ignore the error. The ``while`` loop then
             # continues with the next record.
             with suppress(WrongTime):
-                for _ in self._engine.steps(records, pauses=False):
-                    pass
+                yield from self._keeping_lease(self._engine.steps(records, pauses=False))
         # If the collector has caught up, advance the log clock to Redis's current time. Otherwise no window would close on an
         # idle stream. This does not change the results, because Redis gives each future entry an id of at least that time. The
         # next entry would therefore close the same windows, for example when a restarted collector reads the entries again.
         if batch.is_last:
             reached.clock = max(reached.clock, batch.now_ms)
-        self._engine.tick(_at(reached.clock))
+        yield from self._keeping_lease(self._engine.tick_steps(_at(reached.clock)))
         if not self._has_aside:
             if origins.has_resent and self._sink.may_include_lost_events():
                 relabel_late(self._engine.windows.outcomes, origins)
             self._sink.claim_asides(self._engine, origins.entry_of)
+
+    def _keeping_lease(self, work: Iterator[None]) -> Steps[None]:
+        """Let the engine work, and renew the lease whenever the engine yields, which it does between the keys of a window."""
+        lease = self._lease
+        began = monotonic()
+        for _ in chain(work, [None]):
+            if lease.is_renewal_due():
+                # A single key can outlast the lease too. But the process may also have been frozen, so limit each increase.
+                lease.outlast(min(monotonic() - began, lease.length_s))
+                yield from lease.renew_if_due()
+                began = monotonic()
 
     def _records(self, batch: Batch, origins: Origins) -> Iterator[tuple[Timestamp, object]]:
         """Yield each record that passes ``where``, with its arrival time. Advance the stream position for every entry."""

@@ -88,8 +88,11 @@ class Lease:
         self._serial += 1
         return bool(reply)
 
+    def is_renewal_due(self) -> bool:
+        return monotonic() >= self._renew_at
+
     def renew_if_due(self) -> Steps[None]:
-        if monotonic() >= self._renew_at:
+        if self.is_renewal_due():
             yield from self.run_as_owner(scripts.RENEW)
 
     def outlast(self, pause_s: float) -> None:
