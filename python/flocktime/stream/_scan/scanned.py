@@ -188,10 +188,7 @@ class Scanned(Panes):
         start, end, epoch = self._bounds(number)
         run, states, outcomes, failures = self._stepper.run, self._states, self.outcomes, self.failures
         live, is_live_run = states.live, not self._is_batch
-        waiting: Iterable[tuple[Any, list[Entry]]] = self.slices.get(number, {}).items()
-        if self.is_out_of_time is not None:
-            waiting = _in_time(waiting, self.is_out_of_time)
-        for key, entries in waiting:
+        for key, entries in self._waiting_in(number):
             if len(entries) > 1:
                 sort(entries)
             elif not entries:
@@ -224,6 +221,10 @@ class Scanned(Panes):
             outcomes *= 0
             outcomes += ordered
         self.slices.pop(number, None)
+
+    def _waiting_in(self, number: int) -> Iterable[tuple[Any, list[Entry]]]:
+        waiting = self.slices.get(number, {}).items()
+        return waiting if self.is_out_of_time is None else _in_time(waiting, self.is_out_of_time)
 
     def _store(self, key: Any, carried: Carried) -> None:
         """Replace what a live key carries. That change is the last thing that this method does."""
