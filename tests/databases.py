@@ -20,6 +20,16 @@ from flocktime import Timestamp
 IS_ROOT = hasattr(os, "geteuid") and os.geteuid() == 0
 #: Servers refuse to run as root.
 UNPRIVILEGED: dict[str, Any] = {"user": "nobody", "group": "nogroup", "extra_groups": []} if IS_ROOT else {}
+#: MySQL and MariaDB need not survive a power failure, or measure themselves. A server ignores a loose option that it lacks.
+_THROWAWAY = [
+    "--innodb-flush-log-at-trx-commit=0",
+    "--innodb-flush-method=nosync",
+    "--skip-innodb-doublewrite",
+    "--sync-binlog=0",
+    "--performance-schema=OFF",
+    "--loose-debug-no-sync",
+    "--loose-innodb-log-writer-threads=OFF",
+]
 
 
 @pytest.fixture(scope="session")
@@ -83,10 +93,10 @@ def mariadb() -> Iterator[str]:
     if not shutil.which("mariadb-install-db") or not shutil.which("mariadbd"):
         pytest.skip("MariaDB is not installed")
     with _folder() as folder:
-        _run("mariadb-install-db", *_own_files(folder), "--auth-root-authentication-method=normal")
+        _run("mariadb-install-db", *_options(folder), "--auth-root-authentication-method=normal")
         # Debian's configuration has this character set. Without any, MariaDB 10 uses latin1.
         with _serving(
-            ["mariadbd", *_own_files(folder), "--character-set-server=utf8mb4"], folder, UNPRIVILEGED
+            ["mariadbd", *_options(folder), "--character-set-server=utf8mb4"], folder, UNPRIVILEGED
         ) as socket:
             yield socket
 
@@ -99,28 +109,22 @@ def mysql() -> Iterator[str]:
         pytest.skip("MYSQLD does not name a MySQL server")
     with _folder() as folder:
         # The unprivileged user may not reach the program, and this server accepts root.
-        command = [program, *_own_files(folder), f"--user={getpass.getuser()}"]
+        command = [program, *_options(folder), f"--user={getpass.getuser()}"]
         subprocess.run([*command, "--initialize-insecure"], capture_output=True, check=True)
         with _serving([*command, "--mysqlx=OFF"], folder, {}) as socket:
             yield socket
 
 
-def _own_files(folder: Path) -> list[str]:
+def _options(folder: Path) -> list[str]:
     """Options of MySQL and MariaDB. A server that starts deletes the temporary tables of others in the same folder."""
-    return ["--no-defaults", f"--datadir={folder / 'data'}", f"--tmpdir={folder}"]
+    return ["--no-defaults", f"--datadir={folder / 'data'}", f"--tmpdir={folder}", *_THROWAWAY]
 
 
 @contextmanager
 def _serving(command: list[str], folder: Path, user: dict[str, Any]) -> Iterator[str]:
-    """Run MySQL or MariaDB, without waits for the disk. Yields the socket."""
+    """Run MySQL or MariaDB. Yields the socket."""
     socket, log = folder / "socket", folder / "log"
-    command = [
-        *command,
-        f"--socket={socket}",
-        "--skip-networking",
-        "--innodb-flush-log-at-trx-commit=0",
-        "--sync-binlog=0",
-    ]
+    command = [*command, f"--socket={socket}", "--skip-networking"]
     with log.open("w") as output, subprocess.Popen(command, stderr=output, **user) as server:
         try:
             while "ready for connections" not in log.read_text():
