@@ -14,6 +14,7 @@ from sqlalchemy.orm import DeclarativeBase, Session
 
 from flocktime.integrations._shared.refusals import RefusalLog
 from flocktime.integrations.replication import _receiving
+from tests.databases import postgres_primary
 from tests.orms import django_project
 from tests.orms.sites import SITES
 
@@ -27,6 +28,13 @@ def _strict(monkeypatch):
     with warnings.catch_warnings():
         warnings.simplefilter("error", sa.exc.SAWarning)
         yield
+
+
+@pytest.fixture(scope="session")
+def postgres():
+    """A server without autovacuum, which would visit the databases of all finished tests once a minute."""
+    with postgres_primary("autovacuum=off") as host:
+        yield host
 
 
 @pytest.fixture(params=ENGINES)
