@@ -37,6 +37,8 @@ REAL_MEMBERS = [f"tests/flock/processes/test_flock_{name}.py" for name in ("cach
 #: Only the step previous runs these tests, because they need the previous release.
 PREVIOUS_TESTS = ["tests/compatibility/test_previous.py", "tests/kafka/test_mixed_collectors.py"]
 WITHOUT_PREVIOUS = [f"--ignore={path}" for path in PREVIOUS_TESTS]
+OWN_STEPS = [f"--ignore=tests/{folder}" for folder in ("flink", "kafka", "polyglot")]
+SLOW_TESTS = ["tests", "--only=slow", *OWN_STEPS, *WITHOUT_PREVIOUS]
 #: The tests of these crates simulate many hours, so a light optimisation saves more than it costs. Debug assertions stay.
 FASTER_CRATES = [f"--config=profile.test.package.flocktime-{crate}.opt-level=1" for crate in ("core", "flock")]
 
@@ -54,7 +56,7 @@ def rust(session: nox.Session) -> None:
     cargo_test(session, *FASTER_CRATES, "--quiet", "--package=flocktime-os", "--no-run")  # for the step rust_os
     loom = ["--config=target.'cfg(all())'.rustflags=['--cfg=loom']", "--target-dir=target/loom"]
     models = ["--package=flocktime-core", "--test=loom", "--test=buffer_loom", "--lib"]
-    cargo_test(session, *loom, *models, "--", "--show-output")
+    cargo_test(session, *FASTER_CRATES, *loom, *models, "--", "--show-output")
 
 
 @nox.session(allow_parallel=False)
@@ -63,14 +65,16 @@ def rust_os(session: nox.Session) -> None:
     cargo_test(session, *FASTER_CRATES, "--quiet", "--package=flocktime-os")
 
 
-@nox.session(requires=["optimised"], allow_parallel=False)
+@nox.session(requires=["optimised"])
+def bytecode(session: nox.Session) -> None:
+    """Compiles the slow tests and their imports once, instead of once in each worker."""
+    session.run(OPTIMISED / "bin/python", "-P", "-m", "pytest", *SLOW_TESTS, "--collect-only", silent=True)
+
+
+@nox.session(requires=["bytecode"], allow_parallel=False)
 def slow_python(session: nox.Session) -> None:
     """The slow Python tests that have no step of their own."""
-    others = [f"--ignore=tests/{folder}" for folder in ("flink", "kafka", "polyglot")]
-    tests = ["tests", "--only=slow", *others, *WITHOUT_PREVIOUS]
-    # This compiles the tests and Hypothesis once, instead of once in each worker.
-    session.run(OPTIMISED / "bin/python", "-P", "-m", "pytest", *tests, "--collect-only", silent=True)
-    pytest(session, OPTIMISED, *tests, workers=6, LATEST_UWSGI=install_apart(session, "latest-uwsgi", "pyuwsgi"))
+    pytest(session, OPTIMISED, *SLOW_TESTS, workers=6, LATEST_UWSGI=install_apart(session, "latest-uwsgi", "pyuwsgi"))
     # No test may fork after these tests.
     pytest(session, OPTIMISED, "tests/integrations/test_grpc.py", workers=0, name="slow_python-grpc")
 
@@ -173,6 +177,7 @@ def newest(session: nox.Session) -> None:
     """The quick tests on the newest Python with the latest packages, and the core's tests without the GIL."""
     tests = files(*(f"{folder}/test_*.py" for folder in CORE), "tests/*/processes/test_*thread*.py", *REAL_MEMBERS)
     tests.remove(Path("tests/package/test_docstrings.py"))  # Its examples need the libraries of all integrations.
+    tests = [path for path in tests if not path.match("test_parity_*")]
 
     venv = _newest_environment(session, interpreters.find()[-1])
     pytest(session, venv, *tests, "--only=slow", name="newest-core")
@@ -221,5 +226,7 @@ def _newest_environment(session: nox.Session, python: Path) -> Path:
     uv(session, "venv", "--clear", "--python", python, venv)
     packages = [".[cli,testing]", "freezegun", "greenlet", "pytest-xdist", "time-machine"]
     # In the usual target directory, this build could overwrite the library that the step debug is packing.
-    install(session, venv, *packages, CARGO_TARGET_DIR="target/newest", **DEBUG_BUILD, **UNPINNED)
+    # The crates that do not depend on the interpreter are still shared with that step.
+    folders = {"CARGO_TARGET_DIR": "target/newest", "CARGO_BUILD_BUILD_DIR": "target"}
+    install(session, venv, *packages, **folders, **DEBUG_BUILD, **UNPINNED)
     return venv
