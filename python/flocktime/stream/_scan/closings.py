@@ -25,7 +25,7 @@ class Closings:
 
     Attributes:
         numbers: A heap of the windows that have something to do when they close. A number can occur twice.
-        calm_until: A record that arrives before this time, and within ``max_delay``, needs no call of ``note_arrival``.
+        heard_until: The end of the second with the latest arrival. A silence is a whole second without an arrival.
         reach: No record that is still accepted, or still waits, is older than the log clock by more than this.
     """
 
@@ -35,14 +35,12 @@ class Closings:
         self._second = scale.ticks(1)
         self._horizon = scale.ticks(HORIZON_S)
         self.numbers: list[int] = []
-        self.calm_until = BEFORE_ALL
+        self.heard_until = AFTER_ALL
         self.reach = step + delay + _LONGEST_PAUSE * delay + self._horizon
         #: The windows before this number have closed. It can lag behind the log clock, because empty windows are not listed.
         self._open_from = BEFORE_ALL
         #: The closing time of each window that waits for a backlog.
         self._postponed: dict[int, Any] = {}
-        #: The end of the second with the latest arrival. A silence is a whole second without an arrival.
-        self._heard_until = AFTER_ALL
         #: Until this time, every record is suspect.
         self._wary_until = BEFORE_ALL
 
@@ -50,27 +48,27 @@ class Closings:
         """Return the time at which a window closes unless it is postponed."""
         return (number + 1) * self._step + self._delay
 
-    def next_time(self) -> Any:
-        """Return the time at which the first window in ``numbers`` closes."""
-        number = self.numbers[0]
-        return self._postponed.get(number, self.due(number))
-
-    def add(self, number: int) -> None:
+    def add(self, number: int) -> Any:
+        """List a window, and return the time at which it is due."""
         heappush(self.numbers, number)
+        return (number + 1) * self._step + self._delay
 
-    def begin_to_close(self) -> int:
-        """Return the number of the first window, which accepts no further record."""
+    def begin_closing(self, clock: Any) -> Any:
+        """Return the closing time of the first window. If that time has come, the window accepts no further record."""
         number = self.numbers[0]
-        self._open_from = max(self._open_from, number + 1)
-        return number
+        closes_at = self._postponed.get(number, (number + 1) * self._step + self._delay)
+        if closes_at <= clock and number >= self._open_from:
+            self._open_from = number + 1
+        return closes_at
 
     def end_closing(self) -> None:
-        self._postponed.pop(self.numbers[0], None)
+        if self._postponed:
+            self._postponed.pop(self.numbers[0], None)
         heappop(self.numbers)
 
     def window_for(self, number: int, clock: Any) -> int:
         """Return ``number`` if that window is open, and otherwise the first open window."""
-        if number >= self._open_from and clock < self.due(number):
+        if number >= self._open_from and clock < (number + 1) * self._step + self._delay:
             return number
         first = int((clock - self._delay) // self._step)
         if self.due(first) <= clock:  # Correct for floating-point error: 2.3 - 0.3 is a little less than 2.
@@ -84,23 +82,23 @@ class Closings:
 
     def note_arrival(self, number: int, time: Any, clock: Any) -> None:
         """Record that a record joins this window, and postpone the window if the record is suspect."""
-        if clock >= self._heard_until + self._second:
+        if clock >= self.heard_until + self._second:
             self._wary_until = clock + self._delay
-        is_wary = clock < self._wary_until
-        heard_until = (clock // self._second + 1) * self._second
-        self._heard_until = heard_until
-        self.calm_until = BEFORE_ALL if is_wary else heard_until
-        if is_wary or clock - time > self._delay:
-            due = self.due(number)
-            until = min(clock + self._delay, due + _LONGEST_PAUSE * self._delay)
-            if until > due:
-                self._postponed[number] = until
+        self.heard_until = (clock // self._second + 1) * self._second
+        if clock > (number + 1) * self._step and (clock < self._wary_until or clock - time > self._delay):
+            self._postponed[number] = min(clock + self._delay, self.due(number) + _LONGEST_PAUSE * self._delay)
+
+    def is_calm(self, number: int, clock: Any) -> bool:
+        """Whether ``note_arrival`` would change nothing for any record of this window, from now up to ``heard_until``."""
+        start = number * self._step
+        has_not_ended = start + self._step >= self.heard_until
+        return bool(has_not_ended or (clock >= self._wary_until and start + self._delay >= self.heard_until))
 
     def to_data(self) -> dict[str, Any]:
         return {
             "open_from": self._open_from,
             "postponed": self._postponed,
-            "heard_until": self._heard_until,
+            "heard_until": self.heard_until,
             "wary_until": self._wary_until,
         }
 
@@ -108,5 +106,5 @@ class Closings:
         self._open_from = data["open_from"]
         # A greater ``max_delay`` can have made a window's normal time the later one.
         self._postponed = {number: at for number, at in data.get("postponed", {}).items() if at > self.due(number)}
-        self._heard_until = data.get("heard_until", AFTER_ALL)
+        self.heard_until = data.get("heard_until", AFTER_ALL)
         self._wary_until = data.get("wary_until", BEFORE_ALL)

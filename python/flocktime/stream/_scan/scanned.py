@@ -49,32 +49,37 @@ class Scanned(Panes):
         self.failures = Failures()
         self._any_order = scan.any_order
         self._is_batch = is_batch
-        self._stepper = Stepper(scan, scale)
+        self._stepper = Stepper(scan, scale, is_batch=is_batch)
         self._states = States(self._stepper, scale)
         self._closings = Closings(scale, self.step, self.delay)
-        #: The slices of open windows that need no check of a record's time.
-        self._accepting: dict[int, dict[Any, list[Entry]]] = {}
+        #: Open windows that need no check of a record's time. That holds until ``due``, so ``advance`` empties the set.
+        self._accepting: set[int] = set()
         #: The keys whose states may be alive.
         self._alive: dict[Any, None] = {}
         #: The exceptions of the window that is closing.
         self._errors: list[Exception] = []
         self._warn_from = _CROWDED * max_open
         # A sweep also visits the waiting records, so it must not run more often than they change.
-        self._retire_every = max(self._stepper.idle_limit // _SWEEPS, self.step, self.delay)
-        self._retire_at = AFTER_ALL if scan.expire is None or is_batch else BEFORE_ALL
-        self._forget_at = AFTER_ALL if is_batch else BEFORE_ALL
-        self.due = self._forget_at
+        self._retire_every = max(scale.ticks(scan.expire or 0) // _SWEEPS, self.step, self.delay)
+        self._forget_every = scale.ticks(HORIZON_S) // _SWEEPS
+        self._retire_at = AFTER_ALL if scan.expire is None else BEFORE_ALL
+        self._forget_at = BEFORE_ALL
+        self.due = self._sweep_at = AFTER_ALL if is_batch else BEFORE_ALL
 
     def add(self, record: Any, time: Any, number: Any, key: Any, clock: Any, stamp: Timestamp | None = None) -> None:  # noqa: PLR0917
         """Let a record wait in its window, or set ``missed``. If an exception occurs, nothing changes."""
         entry = entry_for(record, time, stamp, self.records)
-        waiting = self._accepting.get(number)
-        if waiting is not None and clock < self._closings.calm_until and clock - time <= self.delay:  # the fast path
+        if number in self._accepting:  # the fast path
+            waiting = self.slices[number]
             if entries := waiting.get(key):
                 entries += (entry,)
                 self.records += 1
                 return
-            if key in self._states.live:
+            states = self._states
+            if key in states.live or len(states.live) < self._warn_from:
+                if key not in states.live:
+                    states.revive(key, time)
+                    self.open += 1
                 waiting[key] = [entry]
                 self.records += 1
                 return
@@ -88,23 +93,26 @@ class Scanned(Panes):
             return
         if self._is_batch:
             number = _WHOLE_BATCH
-        elif own in self._accepting:
-            number = own
         elif (number := closings.window_for(own, clock)) != own and self._is_late(entry, own, key, clock):
             self.missed = "late", (self._bounds(own)[:2],)
             return
         if key not in states.live:
-            if len(states.live) >= self._warn_from:
-                self._warn_of_limit()
             if len(states.live) >= self.max_open:
                 self.missed = "full", (self._bounds(own)[:2],)
                 return
+            if len(states.live) >= self._warn_from:
+                self._warn_of_limit()
             states.revive(key, time)
             self.open = len(states.live)
-        if number not in self.slices:
-            self._open_window(number)
-        if not self._is_batch and (clock >= closings.calm_until or clock - time > self.delay):
+        if not self._is_batch:
             closings.note_arrival(number, time, clock)
+        if number not in self.slices:
+            due = closings.add(number)
+            if due < self.due:  # noqa: PLR1730  # min() is slower
+                self.due = due
+            self.slices[number] = {}
+        elif not self._is_batch:
+            self._accept_if_calm(number, clock)
         entries = self.slices[number].setdefault(key, [])
         entries += (entry,)
         self.records += 1
@@ -116,7 +124,7 @@ class Scanned(Panes):
         return self._states.has_passed(key, entry[0], entry[1], any_order=self._any_order, is_repeat=self.is_repeat)
 
     def _warn_of_limit(self) -> None:
-        self._warn_from = AFTER_ALL
+        self._warn_from = self.max_open
         logger("flocktime.stream").warning(
             "the scan has %s keys. At max_open=%s, it rejects the records of new keys. "
             "Raise max_open, set expire, or let step return the state None for a finished key, with initial=None",
@@ -124,47 +132,60 @@ class Scanned(Panes):
             f"{self.max_open:,}",
         )
 
-    def _open_window(self, number: int) -> None:
-        self.due = min(self.due, self._closings.due(number))
-        self._closings.add(number)
-        self.slices[number] = {}
-        if not self._is_batch and (self.since is None or self.since <= self._scale.moved(number * self.step, 0)):
-            self._accepting[number] = self.slices[number]
+    def _accept_if_calm(self, number: int, clock: Any) -> None:
+        """Open the fast path to a window, for as long as none of its records can need a check."""
+        is_after_since = self.since is None or self.since <= self._scale.moved(number * self.step, 0)
+        if is_after_since and self._closings.is_calm(number, clock):
+            self.due = min(self.due, self._closings.heard_until)
+            self._accepting.add(number)
 
     def _bounds(self, number: Any) -> tuple[Any, Any, int]:
         start = number * self.step
+        if type(start) is int and type(self._scale) is Numbers:  # Such ticks need no conversion.
+            return start, start + self.step, 0
         return self._scale.show(start), self._scale.show(start + self.step), self._scale.epoch(start)
 
     def advance(self, clock: Any, most: int = 0) -> bool:
         closings, limit = self._closings, len(self.outcomes) + most
-        due = AFTER_ALL
-        while closings.numbers:
-            if (closes_at := closings.next_time()) > clock:
-                due = closes_at
-                break
+        self._accepting.clear()
+        while closings.numbers and (closes_at := closings.begin_closing(clock)) <= clock:
             if most and len(self.outcomes) >= limit:
                 self.due = closes_at
                 return False
             try:
-                self._close(closings.begin_to_close())
+                if self._is_batch:
+                    self._close_batch()
+                else:
+                    self._close(closings.numbers[0])
             except OutOfTime:
                 self.due = closes_at
                 return False
             closings.end_closing()
             while self._errors:
                 release_frames(self._errors.pop())
-        if self._retire_at <= clock < AFTER_ALL:
-            self._retire_expired(clock // self._retire_every * self._retire_every)
-        if self._forget_at <= clock < AFTER_ALL:
-            self._forget(clock)
+        if self._sweep_at <= clock < AFTER_ALL:
+            self._sweep(clock)
         self.open = len(self._states.live)
-        self.due = min(due, self._retire_at, self._forget_at)
+        self.due = closes_at if closings.numbers and closes_at < self._sweep_at else self._sweep_at
         return True
 
     def settled(self, clock: Any) -> Any:
         """Return the log clock as it would be without a pause: every window that was due by that time has closed."""
         numbers = self._closings.numbers
         return min(clock, self._closings.due(numbers[0]) - 1) if numbers else clock
+
+    def _sweep(self, clock: Any) -> None:
+        """Retire and forget keys. That happens at fixed times, so that ticks make no difference."""
+        if self._retire_at <= clock:
+            now = clock // self._retire_every * self._retire_every
+            self._retire_expired(now)
+            self._retire_at = now + self._retire_every
+        if self._forget_at <= clock:
+            now = clock // self._forget_every * self._forget_every
+            self.pack_all()
+            self._states.forget(now - self._closings.reach)
+            self._forget_at = now + self._forget_every
+        self._sweep_at = min(self._retire_at, self._forget_at)
 
     def _retire_expired(self, now: Any) -> None:
         """Retire the keys whose states have expired for every punctual record. This changes no output."""
@@ -174,57 +195,52 @@ class Scanned(Panes):
                 self._pack(key)
                 if carried := states.live.get(key):
                     states.retire(key, carried)
-        self._retire_at = now + self._retire_every
-
-    def _forget(self, clock: Any) -> None:
-        period = self._scale.ticks(HORIZON_S) // _SWEEPS
-        now = clock // period * period
-        self.pack_all()
-        self._states.forget(now - self._closings.reach)
-        self._forget_at = now + period
 
     def _close(self, number: int) -> None:
-        self._accepting.pop(number, None)
+        states, live, outcomes = self._states, self._states.live, self.outcomes
         start, end, epoch = self._bounds(number)
-        run, states, outcomes, failures = self._stepper.run, self._states, self.outcomes, self.failures
-        live, is_live_run = states.live, not self._is_batch
-        for key, entries in self._waiting_in(number):
+        waiting: Iterable[tuple[Any, list[Entry]]] = self.slices.get(number, {}).items()
+        if self.is_out_of_time is not None:
+            waiting = _in_time(waiting, self.is_out_of_time)
+        for key, entries in waiting:
             if len(entries) > 1:
                 sort(entries)
             elif not entries:
                 continue
             before = live.get(key) or states.revive(key, entries[0][0])
             try:
-                carried, outputs, times = run(before, entries, is_live_run)
+                carried, outputs = self._stepper.run(before, entries)
             except Exception as error:
                 raise_interrupt(error)
                 carried = None
             if carried is None:
                 self._close_with_asides(number, key, entries)
                 continue
-            if failures.is_watching:
+            if self.failures.is_watching:
                 self._note_success(key, before, entries)
-            if not outputs:
-                panes: Iterable[Pane] = ()
-            elif is_live_run:
+            panes: tuple[Pane, ...] = ()
+            if outputs:
                 panes = (new_tuple(Pane, (key, start, end, epoch, {"outputs": outputs}, "on-time", 0, ())),)
-            else:
-                panes = self._panes_of_batch(key, outputs, times)
-            if carried[2] is None or type(carried[2]) is Alive:
+            if carried[2] is None and self._stepper.initial is None:
+                states.retire(key, carried)
+            elif type(carried[2]) is Alive:
                 self._store(key, carried)
             else:
                 live[key] = carried
             outcomes += panes
             del entries[:]
-        if self._is_batch:
-            ordered = sorted(outcomes, key=_place_in_batch)
-            outcomes *= 0
-            outcomes += ordered
         self.slices.pop(number, None)
 
-    def _waiting_in(self, number: int) -> Iterable[tuple[Any, list[Entry]]]:
-        waiting = self.slices.get(number, {}).items()
-        return waiting if self.is_out_of_time is None else _in_time(waiting, self.is_out_of_time)
+    def _close_batch(self) -> None:
+        for key, entries in self.slices.get(_WHOLE_BATCH, {}).items():
+            if entries:
+                sort(entries)
+                self._close_with_asides(_WHOLE_BATCH, key, entries)
+        outcomes = self.outcomes
+        ordered = sorted(outcomes, key=_place_in_batch)
+        outcomes *= 0
+        outcomes += ordered
+        self.slices.pop(_WHOLE_BATCH, None)
 
     def _store(self, key: Any, carried: Carried) -> None:
         """Replace what a live key carries. That change is the last thing that this method does."""
@@ -241,15 +257,15 @@ class Scanned(Panes):
         self.failures.note_success(key, had_state=not self._stepper.has_expired(before[0], entries[0][0]))
 
     def _close_with_asides(self, number: int, key: Any, entries: list[Entry]) -> None:
-        """Step a key's records like ``_close``, although some of them fail."""
+        """Step a key's records like ``_close``, and report those that fail."""
         self._pack(key)
         before = self._states.live.get(key) or self._states.revive(key, entries[0][0])
-        (carried, outputs, times), rejected = self._stepper.recover(before, entries)
+        (carried, outputs), rejected = self._stepper.recover(before, entries)
         if len(rejected) < len(entries):
             self._note_success(key, before, entries)
         panes = []
         if self._is_batch:
-            panes = self._panes_of_batch(key, outputs, times)
+            panes = self._panes_of_batch(key, outputs)
         elif outputs:
             panes = [Pane(key, *self._bounds(number), {"outputs": outputs}, "on-time", 0, ())]
         self._store_with_asides(key, carried, rejected)
@@ -285,9 +301,9 @@ class Scanned(Panes):
             self._pack(key)
         self._alive = {}
 
-    def _panes_of_batch(self, key: Any, outputs: list[Any], times: list[Any]) -> list[Pane]:
+    def _panes_of_batch(self, key: Any, outputs: list[tuple[Any, Any]]) -> list[Pane]:
         by_window: dict[Any, list[Any]] = {}
-        for time, output in zip(times, outputs, strict=True):
+        for time, output in outputs:
             by_window.setdefault(time // self.step, []).append(output)
         return [
             new_tuple(Pane, (key, *self._bounds(number), {"outputs": own}, "on-time", 0, ()))

@@ -15,14 +15,14 @@ from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._scan.entries import IMMUTABLE, Entry, copied, precedes
 from flocktime.stream._scan.failures import release_frames
 from flocktime.stream.folds._copies import SCALARS
-from flocktime.stream.times import AFTER_ALL, Microseconds
+from flocktime.stream.times import Microseconds
 
 #: What a key carries to its next window: the time and the timestamp of its latest record, and its state.
 Carried = tuple[Any, int, Any]
 #: A record that is not in the state, and the exception. The exception is ``None`` if the record came too late.
 Rejection = tuple[Entry, Exception | None]
-#: What a key carries after some records, their outputs, and the event time of each output.
-Stepped = tuple[Carried, list[Any], list[Any]]
+#: What a key carries after some records, and their outputs. In a batch, each output is a pair with its event time.
+Stepped = tuple[Carried, list[Any]]
 
 #: States of these types need no pickle. A state of type ``bytes`` does, because it would look like one.
 _UNPACKED: Final = SCALARS - {bytes}
@@ -64,26 +64,28 @@ class Stepper:
     """Runs the ``step`` of a scan.
 
     Attributes:
-        idle_limit: The scan's ``expire`` in ticks.
         initial: The result of ``packed`` for the first state.
     """
 
-    def __init__(self, scan: ScanDefinition, scale: Microseconds) -> None:
+    def __init__(self, scan: ScanDefinition, scale: Microseconds, *, is_batch: bool) -> None:
         self._step = scan.step
         self._any_order = scan.any_order
         self._scale = scale
-        self.idle_limit = 4 * AFTER_ALL if scan.expire is None else scale.ticks(scan.expire)
+        self._is_batch = is_batch
+        self._idle_limit = None if scan.expire is None else scale.ticks(scan.expire)
         self.initial = packed(loads(scan.initial))
 
     def has_expired(self, latest: Any, time: Any) -> bool:
         """Whether a state from the time ``latest`` has expired at ``time``. A new epoch does not count as a pause."""
-        return bool(self._scale.moved(time, 0) - self._scale.moved(latest, 0) >= self.idle_limit)
+        if self._idle_limit is None:
+            return False
+        return bool(self._scale.moved(time, 0) - self._scale.moved(latest, 0) >= self._idle_limit)
 
-    def run(self, carried: Carried, entries: list[Entry], may_stay_alive: bool) -> Stepped:
+    def run(self, carried: Carried, entries: list[Entry], may_stay_alive: bool = True) -> Stepped:  # noqa: PLR0912  # the hot loop
         """Apply sorted records to what a key carries. If this raises an exception, call ``recover``."""
-        step, idle_limit = self._step, self.idle_limit
+        step, idle_limit, is_batch = self._step, self._idle_limit, self._is_batch
         latest_time, latest_stamp, state = carried
-        outputs, times = [], []
+        outputs = []
         alive = None
         if type(state) is bytes:
             if len(state) >= _LARGE_BYTES:
@@ -93,32 +95,34 @@ class Stepper:
             alive = state
             state = alive.current.pop()
         for time, stamp, _, record, is_flat in entries:
-            if (time >= latest_time and stamp >= latest_stamp) or not precedes(time, stamp, latest_time, latest_stamp):
-                if time - latest_time >= idle_limit and self.has_expired(latest_time, time):
+            if (time < latest_time or stamp < latest_stamp) and precedes(time, stamp, latest_time, latest_stamp):
+                if not self._any_order:
+                    raise _Overtaken
+            else:
+                if idle_limit and time - latest_time >= idle_limit and self.has_expired(latest_time, time):
                     state = unpacked(self.initial)
-                latest_time, latest_stamp = time, stamp
-            elif not self._any_order:
-                raise _Overtaken
+                latest_time = time
+                latest_stamp = stamp
             returned = step(state, record.copy() if is_flat else copied(record))
-            if not isinstance(returned, tuple) or len(returned) != 2:
+            if (type(returned) is not tuple and not isinstance(returned, tuple)) or len(returned) != 2:
                 raise TypeError(
                     f"step must return a tuple of the new state and an output or None, not {short_repr(returned)}"
                 )
             state, output = returned
             if output is not None:
                 # An output may contain a part of the state, which the next step modifies.
-                needs_copy = type(output) not in IMMUTABLE and type(state) not in _UNPACKED
-                outputs.append(copied(output) if needs_copy else output)
-                times.append(time)
+                if type(output) not in IMMUTABLE and type(state) not in _UNPACKED:
+                    output = copied(output)
+                outputs.append((time, output) if is_batch else output)
         if type(state) in _UNPACKED:
-            return (latest_time, latest_stamp, state), outputs, times
+            return (latest_time, latest_stamp, state), outputs
         if alive is None or not may_stay_alive:
-            return (latest_time, latest_stamp, dumps(state)), outputs, times
+            return (latest_time, latest_stamp, dumps(state)), outputs
         base, log, length, _ = alive
         log[length:] = entries
         if len(log) * _BYTES_PER_RECORD >= len(base[2]):
             base, log = (latest_time, latest_stamp, dumps(state)), []
-        return (latest_time, latest_stamp, Alive(base, log, len(log), [state])), outputs, times
+        return (latest_time, latest_stamp, Alive(base, log, len(log), [state])), outputs
 
     def recover(self, carried: Carried, entries: list[Entry]) -> tuple[Stepped, list[Rejection]]:
         """Like ``run``, but omit the records that fail, and return them too.
@@ -126,12 +130,12 @@ class Stepper:
         Bisection finds them, because pickling a large state after each record would be too slow.
         """
         carried, rejected = self.pack(carried)
-        outputs, times = [], []
+        outputs = []
         parts = [entries]
         while parts:
             part = parts.pop()
             try:
-                carried, own_outputs, own_times = self.run(carried, part, may_stay_alive=False)
+                carried, own_outputs = self.run(carried, part, may_stay_alive=False)
             except Exception as error:
                 raise_interrupt(error)
                 if len(part) > 1:
@@ -144,8 +148,7 @@ class Stepper:
                     rejected.append((part[0], error))
             else:
                 outputs += own_outputs
-                times += own_times
-        return (carried, outputs, times), rejected
+        return (carried, outputs), rejected
 
     def pack(self, carried: Carried) -> tuple[Carried, list[Rejection]]:
         """Pickle a state that is alive. If records have made that impossible, undo them, and return them too."""
@@ -159,5 +162,5 @@ class Stepper:
                 return (time, stamp, dumps(alive.current[0])), []
             except Exception as error:  # The replay below reports this error, with the record that has caused it.
                 raise_interrupt(error)
-        (carried, _, _), rejected = self.recover(alive.base, alive.log[: alive.length])
+        (carried, _), rejected = self.recover(alive.base, alive.log[: alive.length])
         return carried, rejected
