@@ -7,6 +7,8 @@ import weakref
 import pytest
 
 import flocktime.stream as fs
+from flocktime import Timestamp
+from flocktime.stream._saving.format import decode
 
 LIVE = fs.Stream(time="at", arrival="received", unit="s", max_delay=2)
 
@@ -145,3 +147,67 @@ def test_a_record_that_makes_a_large_state_unpicklable_is_undone():
     run = visits().start(state=run.save())
     found = run.finish()
     assert (reasons(found), outputs(found)) == ([(1, "bad")], [5003])
+
+
+def test_a_saved_run_lists_a_finished_key_with_a_waiting_record():
+    """A collector of 0.15.0 can take over during a rolling upgrade, and expects a state for each waiting record."""
+    run = ORDERS.start()
+    run.feed([event(100, kind="paid"), event(101, kind="paid")])
+    run.tick(103)
+    assert [key for key, *_ in decode(run.save())["windows"]["states"]] == ["a"]
+
+
+def grow(text, _record):
+    return text + "x" * 100, len(text) // 100
+
+
+@pytest.mark.parametrize(
+    ("received", "any_order", "expected"), [(200, False, [1]), (2000, False, []), (2000, True, [1])]
+)
+def test_a_delayed_record_never_restarts_an_expired_state(received, any_order, expected):
+    """It continues the state. Once the state is freed, a record from before the expiry is late."""
+    query = LIVE.scan(grow, by="key", initial="", expire=10, any_order=any_order)
+    run = query.start()
+    run.feed([event(1)])
+    run.tick(received)
+    state = run.save()
+    assert (b"x" * 100 in state) == bool(expected)
+    run = query.start(state=state)
+    found = run.feed(event(at) | {"received": received} for at in (5, 20)) + run.finish()
+    assert outputs(found) == [*expected, 0]
+
+
+def stamped(second, received, key="a", epoch=0):
+    return {"at": Timestamp(second * 10**6, epoch=epoch), "received": Timestamp(received * 10**6), "key": key}
+
+
+STAMPED = fs.Stream(time="at", arrival="received", max_delay=2)
+
+
+def test_a_forgotten_key_of_a_later_epoch_makes_no_new_key_late():
+    """The new key's writer is still in the earlier epoch."""
+    query = STAMPED.scan(lambda _, record: (None, record["key"]), by="key", expire=None)
+    run = query.start()
+    found = run.feed([stamped(10, 10, epoch=1), stamped(9000, 9030, "b")]) + run.finish()
+    assert outputs(found) == ["a", "b"]
+
+
+def test_a_delayed_copy_of_the_latest_event_is_late():
+    """Its whole timestamp shows that the state includes it."""
+    run = STAMPED.scan(grow, initial="", expire=None).start()
+    assert reasons(run.feed([stamped(10, 10), stamped(10, 70)])) == [(1, "late")]
+
+
+def test_a_failed_step_leaves_the_callers_exception_alone():
+    """The scan runs in an ``except`` block, so that exception is the context of the step's exception."""
+
+    def fail(detail):
+        raise KeyError(detail)
+
+    try:
+        fail("kept")
+    except KeyError as error:
+        handled, run = error, ORDERS.start()
+        found = run.feed([event(1)]) + run.finish()
+    assert reasons(found) == [(0, "bad")]
+    assert handled.__traceback__.tb_next.tb_frame.f_locals["detail"] == "kept"

@@ -65,7 +65,8 @@ def make_events(random, count, keys):
 class Lateness:
     """The rule for late records, without the engine's shortcuts: it keeps every window and every key for ever."""
 
-    def __init__(self, every_s):
+    def __init__(self, every_s, expire_s):
+        self.expire_s = expire_s
         self.size_us = every_s * SECOND_US
         self.waiting, self.closes_us, self.stepped = {}, {}, []
         self.last_closed = 0
@@ -90,18 +91,32 @@ class Lateness:
         is_delayed = not self.is_open(window, now_us)
         is_too_old = now_us >= self.due_us(window) + HORIZON_US
         is_passed = any(other["key"] == event["key"] and other["at"] > event["at"] for other in self.stepped)
+        is_passed = is_passed or (is_delayed and self.needs_dropped_state(event))
         sometimes(is_delayed and not is_passed and not is_too_old, "a delayed record is accepted")
         sometimes(is_passed and not is_too_old, "a key has moved past a record")
         sometimes(is_too_old and not is_passed, "a record is beyond the horizon")
-        if is_passed or is_too_old:
+        if is_too_old:
             return False
         while not self.is_open(window, now_us):
             window += 1
-        self.join(window, event, now_us)
-        return True
+        if not is_passed:
+            self.waiting.setdefault(window, []).append(event)
+        if window in self.waiting:
+            self.postpone(window, event, now_us)
+        return not is_passed
 
-    def join(self, window, event, now_us):
-        self.waiting.setdefault(window, []).append(event)
+    def needs_dropped_state(self, event):
+        own = [other for other in self.stepped if other["key"] == event["key"]]
+        latest = max(own, key=lambda other: other["at"], default=None)
+        if latest is None or latest["is_last"] or not self.expire_s:
+            return False
+        expires_us = latest["at"].physical_us + self.expire_s * SECOND_US
+        dropped_us = expires_us + self.size_us + 5 * MAX_DELAY_US + 300 * SECOND_US
+        is_needed = event["at"].physical_us < expires_us and dropped_us <= event["arrival_us"]
+        sometimes(is_needed, "a record needs a dropped state")
+        return is_needed
+
+    def postpone(self, window, event, now_us):
         due_us = self.due_us(window)
         self.closes_us.setdefault(window, due_us)
         if self.previous_us is not None and now_us // SECOND_US - self.previous_us // SECOND_US > 1:
@@ -129,7 +144,7 @@ def test_seeded_histories(campaign):
         query = query_of(expire_s, every_s)
         late = set()
         if every_s:
-            lateness = Lateness(every_s)
+            lateness = Lateness(every_s, expire_s)
             late = {event["id"] for event in events if not lateness.accepts(event)}
         outputs, rejected = plain_loop(events, expire_s, late)
         found, report = run_with_ticks_and_restores(query, events, random, share=0.2)

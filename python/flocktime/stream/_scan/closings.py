@@ -16,6 +16,8 @@ from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds
 
 #: A record is late if it arrives this long after its window was due, whatever its key.
 HORIZON_S: Final = 3600
+#: An expired state is kept for records that are delayed by this much. Keeping it for the horizon would take too much memory.
+_STATE_HORIZON_S: Final = 300
 #: A window waits for at most this multiple of ``max_delay``. Otherwise a writer that always lags would stop all output.
 _LONGEST_PAUSE: Final = 4
 
@@ -27,6 +29,7 @@ class Closings:
         numbers: A heap of the windows that have something to do when they close. A number can occur twice.
         heard_until: The end of the second with the latest arrival. A silence is a whole second without an arrival.
         reach: No record that is still accepted, or still waits, is older than the log clock by more than this.
+        state_reach: The same for a record that can still continue an expired state.
     """
 
     def __init__(self, scale: Microseconds, step: Any, delay: Any) -> None:
@@ -36,7 +39,9 @@ class Closings:
         self._horizon = scale.ticks(HORIZON_S)
         self.numbers: list[int] = []
         self.heard_until = AFTER_ALL
-        self.reach = step + delay + _LONGEST_PAUSE * delay + self._horizon
+        longest_wait = step + delay + _LONGEST_PAUSE * delay
+        self.reach = longest_wait + self._horizon
+        self.state_reach = longest_wait + scale.ticks(_STATE_HORIZON_S)
         #: The windows before this number have closed. It can lag behind the log clock, because empty windows are not listed.
         self._open_from = BEFORE_ALL
         #: The closing time of each window that waits for a backlog.

@@ -60,16 +60,17 @@ class Failures:
         return None
 
 
-def release_frames(error: BaseException) -> None:
+def release_frames(error: BaseException, handled: BaseException | None) -> None:
     """Clear the variables of the finished calls that an exception refers to, because they contain copies of the state.
 
-    The traceback keeps its files and line numbers.
+    The traceback keeps its files and line numbers. ``handled`` is an exception that the caller of the scan was already
+    handling, and stays as it is.
     """
     unvisited: list[BaseException | None] = [error]
     visited = set()
     while unvisited:
         each = unvisited.pop()
-        if each is None or id(each) in visited:
+        if each is None or each is handled or id(each) in visited:
             continue
         visited.add(id(each))
         unvisited += each.__cause__, each.__context__

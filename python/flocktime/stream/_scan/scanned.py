@@ -5,6 +5,7 @@ State changes follow "Signal handlers" in ARCHITECTURE.md. A window closes key b
 
 from __future__ import annotations
 
+import sys
 from collections.abc import Callable, Iterable, Iterator
 from typing import Any, Final
 
@@ -47,10 +48,9 @@ class Scanned(Panes):
         self.since = None if scan.since is None else scale.moved(scale.read(scan.since), 0)
         self.is_repeat = False
         self.failures = Failures()
-        self._any_order = scan.any_order
         self._is_batch = is_batch
         self._stepper = Stepper(scan, scale, is_batch=is_batch)
-        self._states = States(self._stepper, scale)
+        self._states = States(self._stepper, scale, any_order=scan.any_order)
         self._closings = Closings(scale, self.step, self.delay)
         #: Open windows that need no check of a record's time. That holds until ``due``, so ``advance`` empties the set.
         self._accepting: set[int] = set()
@@ -94,6 +94,9 @@ class Scanned(Panes):
         if self._is_batch:
             number = _WHOLE_BATCH
         elif (number := closings.window_for(own, clock)) != own and self._is_late(entry, own, key, clock):
+            # The rest of this writer's backlog may follow, so a late record prolongs a pause too.
+            if number in self.slices and not closings.is_beyond_horizon(own, clock):
+                closings.note_arrival(number, time, clock)
             self.missed = "late", (self._bounds(own)[:2],)
             return
         if key not in states.live:
@@ -121,7 +124,10 @@ class Scanned(Panes):
         """Whether a record whose own window has closed cannot join a later window."""
         if self._closings.is_beyond_horizon(own, clock):
             return True
-        return self._states.has_passed(key, entry[0], entry[1], any_order=self._any_order, is_repeat=self.is_repeat)
+        time, stamp = entry[:2]
+        if self._states.has_passed(key, time, stamp, is_repeat=self.is_repeat):
+            return True
+        return self._states.needs_dropped_state(key, time, clock - self._closings.state_reach)
 
     def _warn_of_limit(self) -> None:
         self._warn_from = self.max_open
@@ -162,7 +168,7 @@ class Scanned(Panes):
                 return False
             closings.end_closing()
             while self._errors:
-                release_frames(self._errors.pop())
+                release_frames(self._errors.pop(), sys.exception())
         if self._sweep_at <= clock < AFTER_ALL:
             self._sweep(clock)
         self.open = len(self._states.live)
@@ -182,8 +188,7 @@ class Scanned(Panes):
             self._retire_at = now + self._retire_every
         if self._forget_at <= clock:
             now = clock // self._forget_every * self._forget_every
-            self.pack_all()
-            self._states.forget(now - self._closings.reach)
+            self._states.forget(now - self._closings.reach, now - self._closings.state_reach)
             self._forget_at = now + self._forget_every
         self._sweep_at = min(self._retire_at, self._forget_at)
 
@@ -321,7 +326,7 @@ class Scanned(Panes):
         self.pack_all()
         return {
             **self._shared_to_data({}),
-            **self._states.to_data(),
+            **self._states.to_data(set().union(*self.slices.values())),
             **self._closings.to_data(),
             "slices": {},
             "windows": [],

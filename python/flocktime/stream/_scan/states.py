@@ -13,14 +13,15 @@ class States:
     """The keys of a scan. A key is *retired* once it has finished or its state has expired, and is forgotten after the horizon.
 
     A delayed record can still need a retired key. It must not reopen a finished order, and it continues an expired state if
-    it is older than the expiry.
+    it is older than the expiry, and that state is still kept.
 
     Attributes:
         live: The keys that count towards ``max_open``.
         retired: The other known keys. If an interruption leaves a key in both dictionaries, ``live`` applies.
     """
 
-    def __init__(self, stepper: Stepper, scale: Microseconds) -> None:
+    def __init__(self, stepper: Stepper, scale: Microseconds, *, any_order: bool) -> None:
+        self._any_order = any_order
         self._stepper = stepper
         self._scale = scale
         self.live: dict[Any, Carried] = {}
@@ -31,15 +32,30 @@ class States:
     def has_finished(self, carried: Carried) -> bool:
         return carried[2] is None and self._stepper.initial is None
 
-    def has_passed(self, key: Any, time: Any, stamp: int, *, any_order: bool, is_repeat: bool) -> bool:
+    def has_passed(self, key: Any, time: Any, stamp: int, *, is_repeat: bool) -> bool:
         """Whether a delayed record is late for its key. With ``is_repeat``, the state may include the record already."""
         carried = self.live.get(key) or self.retired.get(key)
         if carried is None or carried[1] == NEVER_STEPPED:
-            return precedes(time, stamp, *self._forgotten)
+            return time < self._forgotten[0] and precedes(time, stamp, *self._forgotten)
         latest_time, latest_stamp, _ = carried
         if is_repeat:
             return not precedes(latest_time, latest_stamp, time, stamp)
-        return not any_order and precedes(time, stamp, latest_time, latest_stamp)
+        if self._any_order:
+            return False
+        is_duplicate = stamp == latest_stamp != 0
+        return is_duplicate or precedes(time, stamp, latest_time, latest_stamp)
+
+    def needs_dropped_state(self, key: Any, time: Any, earliest_with_state: Any) -> bool:
+        """Whether a record would continue a state that ``forget`` may drop. It does not matter if that has happened yet."""
+        carried = self.live.get(key) or self.retired.get(key)
+        if carried is None or not self._may_drop(carried, earliest_with_state):
+            return False
+        return not self._stepper.has_expired(carried[0], time)
+
+    def _may_drop(self, carried: Carried, earliest_with_state: Any) -> bool:
+        """With ``any_order``, no state is dropped, because no record may be late."""
+        has_state = carried[2] is not self._stepper.initial
+        return has_state and not self._any_order and self._stepper.has_expired(carried[0], earliest_with_state)
 
     def revive(self, key: Any, time: Any) -> Carried:
         """Make a retired or unknown key live, for a record of this time."""
@@ -60,31 +76,38 @@ class States:
         has_expired = self._stepper.has_expired
         return [key for key, carried in self.live.items() if has_expired(carried[0], time)]
 
-    def forget(self, earliest: Any) -> None:
-        """Forget the retired keys that make no difference to a record of this time or later."""
-        moved, has_expired = self._scale.moved, self._stepper.has_expired
+    def forget(self, earliest: Any, earliest_with_state: Any) -> None:
+        """Forget the retired keys that make no difference to a record of the time ``earliest`` or later.
+
+        Also drop the states that have expired by ``earliest_with_state``. Such a key counts as finished at its expiry, so that
+        an earlier record is late.
+        """
+        stepper, moved = self._stepper, self._scale.moved
         forgotten_time, forgotten_stamp = self._forgotten
         kept = {}
         for key, carried in self.retired.items():
-            time, stamp, _ = carried
-            if has_expired(time, earliest) or (self.has_finished(carried) and moved(time, 0) < moved(earliest, 0)):
+            time, stamp, state = carried
+            has_state = state is not stepper.initial
+            if stepper.has_expired(time, earliest) or (not has_state and moved(time, 0) < moved(earliest, 0)):
                 forgotten_time, forgotten_stamp = max(forgotten_time, time), max(forgotten_stamp, stamp)
+            elif self._may_drop(carried, earliest_with_state):
+                kept[key] = time + stepper.idle_limit, 0, stepper.initial
             else:
                 kept[key] = carried
         self.retired, self._forgotten = kept, (forgotten_time, forgotten_stamp)
 
-    def to_data(self) -> dict[str, Any]:
-        """Return the saved form. No state may be alive."""
+    def to_data(self, waiting: set[Any]) -> dict[str, Any]:
+        """Return the saved form, in which the ``waiting`` keys are live. No state may be alive."""
+        live = self.live | {key: self.retired[key] for key in waiting if key not in self.live and key in self.retired}
         finished, expired = [], []
-        for key, carried in self.retired.items():
-            time, stamp, state = carried
-            if self.has_finished(carried):
+        for key, (time, stamp, state) in self.retired.items():
+            if state is self._stepper.initial:
                 finished.append((key, time, stamp))
             else:
                 expired.append((key, time, stamp, unpacked(state)))
         return {
             # The states are unpacked, because a nested pickle would escape the check of a checkpoint's classes.
-            "states": [(key, time, stamp, unpacked(state)) for key, (time, stamp, state) in self.live.items()],
+            "states": [(key, time, stamp, unpacked(state)) for key, (time, stamp, state) in live.items()],
             "expired": expired,
             "finished": finished,
             "forgotten": self._forgotten,

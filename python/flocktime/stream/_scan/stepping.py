@@ -6,6 +6,7 @@ record, which are discarded if ``step`` or a signal handler raises an exception.
 
 from __future__ import annotations
 
+import sys
 from pickle import dumps, loads
 from typing import Any, Final, NamedTuple
 
@@ -64,6 +65,7 @@ class Stepper:
     """Runs the ``step`` of a scan.
 
     Attributes:
+        idle_limit: The scan's ``expire`` in ticks, or ``None``.
         initial: The result of ``packed`` for the first state.
     """
 
@@ -72,18 +74,18 @@ class Stepper:
         self._any_order = scan.any_order
         self._scale = scale
         self._is_batch = is_batch
-        self._idle_limit = None if scan.expire is None else scale.ticks(scan.expire)
+        self.idle_limit = None if scan.expire is None else scale.ticks(scan.expire)
         self.initial = packed(loads(scan.initial))
 
     def has_expired(self, latest: Any, time: Any) -> bool:
         """Whether a state from the time ``latest`` has expired at ``time``. A new epoch does not count as a pause."""
-        if self._idle_limit is None:
+        if self.idle_limit is None:
             return False
-        return bool(self._scale.moved(time, 0) - self._scale.moved(latest, 0) >= self._idle_limit)
+        return bool(self._scale.moved(time, 0) - self._scale.moved(latest, 0) >= self.idle_limit)
 
     def run(self, carried: Carried, entries: list[Entry], may_stay_alive: bool = True) -> Stepped:  # noqa: PLR0912  # the hot loop
         """Apply sorted records to what a key carries. If this raises an exception, call ``recover``."""
-        step, idle_limit, is_batch = self._step, self._idle_limit, self._is_batch
+        step, idle_limit, is_batch = self._step, self.idle_limit, self._is_batch
         latest_time, latest_stamp, state = carried
         outputs = []
         alive = None
@@ -132,6 +134,7 @@ class Stepper:
         carried, rejected = self.pack(carried)
         outputs = []
         parts = [entries]
+        handled = sys.exception()
         while parts:
             part = parts.pop()
             try:
@@ -144,7 +147,7 @@ class Stepper:
                 elif type(error) is _Overtaken:
                     rejected.append((part[0], None))
                 else:
-                    release_frames(error)
+                    release_frames(error, handled)
                     rejected.append((part[0], error))
             else:
                 outputs += own_outputs
