@@ -59,6 +59,9 @@ CASES = {
     ),
     "a failover that has lost entries": (marked(at(40), **AT_50, is_entry_missing=True), Choice.SOURCE_LOST_WRITES),
     "a deleted checkpoint": (Facts(**AT_50), Choice.SOURCE_LOST_WRITES),
+    "an accepted loss": (Facts(**AT_50, accepted_clock="50"), Choice.DATABASE_AFTER_LOSS),
+    "the acceptance of an earlier loss": (Facts(**AT_50, accepted_clock="40"), Choice.SOURCE_LOST_WRITES),
+    "an acceptance that was acted on": (marked(at(50), **AT_50, accepted_clock="50"), Choice.DATABASE),
     "a loss before the first checkpoint": (Facts(progress=read(20), is_entry_missing=True), Choice.SOURCE_LOST_WRITES),
 }
 

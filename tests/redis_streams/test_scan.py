@@ -259,7 +259,7 @@ def accept_loss(client, raised):
 
 
 def test_follow_refuses_a_stale_replica_until_the_loss_is_accepted(client, follow, database):
-    """The replica lacks the sales of 4 and 8 cents. The published rows stay, and a second loss is refused again."""
+    """The replica lacks the sales of 4 and 8 cents, but the database's states have them. A second loss is refused again."""
     sell(client, (0, 1), (10, 2))
     follow(query=totals())
     replica = backup(client)
@@ -267,16 +267,16 @@ def test_follow_refuses_a_stale_replica_until_the_loss_is_accepted(client, follo
     follow(query=totals())
     restore(client, replica)
     sell(client, (40, 16), (50, 32))
-    with pytest.raises(RecordsDeleted, match="is back at 2100-01-01 00:00:10") as raised:
+    with pytest.raises(RecordsDeleted, match="the states as of 2100-01-01 00:00:30") as raised:
         follow(query=totals())
     accept_loss(client, raised)
     follow(query=totals())
-    assert outputs_in(database) == [1, 3, 7, 19]
+    assert outputs_in(database) == [1, 3, 7, 15, 31]
     replica = backup(client)
     sell(client, (60, 64))
     follow(query=totals())
     restore(client, replica)
-    with pytest.raises(RecordsDeleted, match="is back at 2100-01-01 00:00:50"):
+    with pytest.raises(RecordsDeleted, match="the states as of 2100-01-01 00:01:00"):
         follow(query=totals())
 
 

@@ -19,7 +19,7 @@ from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._saving import runs
 from flocktime.stream._saving.classes import restricted_loader
-from flocktime.stream._saving.damage import Damage, DamagedState, checked_field
+from flocktime.stream._saving.damage import Damage, DamagedState, checked_field, is_number
 from flocktime.stream._saving.format import InvalidState, decode, encode, is_intact
 from flocktime.stream.query import Query
 from flocktime.stream.redis import _scripts as scripts
@@ -53,15 +53,23 @@ class StreamPosition:
     #: Windows that start at or before this time are omitted, because some of their entries may have been trimmed before the
     #: first read. The unit is milliseconds, and 0 means that no window is omitted.
     partial_until: int = 0
+    #: For a scan that has continued from its database: the states include entries up to this arrival, in milliseconds, which
+    #: Redis has lost, and which a writer can send again. It is 0 if there are no such entries.
+    includes_lost_until: int = 0
+    #: How many records that scan had received by then.
+    includes_lost_records: int = 0
 
     @classmethod
     def parse(cls, stored: Mapping[str, Any]) -> Self:
         """Read the position from the fields of a checkpoint, and ignore all other fields. Raises ``Damage``."""
+        stored = {"includes_lost_until": 0, "includes_lost_records": 0, **stored}  # Both fields are optional.
         return cls(
             cursor=checked_entry_id(stored, "cursor"),
             position=checked_field(stored, "position", lambda value: isinstance(value, int), "a number of entries"),
             clock=checked_time(stored, "clock"),
             partial_until=checked_time(stored, "partial_until"),
+            includes_lost_until=checked_time(stored, "includes_lost_until"),
+            includes_lost_records=checked_field(stored, "includes_lost_records", is_number, "a number of records"),
         )
 
 
@@ -122,7 +130,7 @@ class Checkpoints:
 
     def load(self) -> Steps[tuple[Engine, StreamPosition]]:
         self._has_withdrawn = False
-        names = ["version", "position", "clock", "partial_until"]
+        names = ["version", "position", "clock", "partial_until", "includes_lost_until", "includes_lost_records"]
         fields = yield from self._lease.run(scripts.LOAD, "state", "cursor", "followed", *names)
         state, cursor, followed, *numbers = fields
         self.is_followed = cursor is not None and followed == cursor

@@ -34,6 +34,8 @@ class Choice(Enum):
     #: and log a warning. The database's checkpoint is not used, because it already includes the lost events, and would count
     #: them twice if a writer sent them again.
     SOURCE_LOST_WRITES = auto()
+    #: After such a loss, an operator has let a scan continue from the database's checkpoint. See ``database_states.py``.
+    DATABASE_AFTER_LOSS = auto()
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -54,10 +56,21 @@ class Facts:
     is_entry_missing: bool = False
     #: Whether the result table contains any row.
     has_rows: bool = True
+    #: For a scan: the log clock of the database's checkpoint that an operator has accepted, or ``None``.
+    accepted_clock: str | None = None
+
+    def newer_in_database(self) -> StreamPosition | None:
+        """Return the position of the database's checkpoint if Redis has an older checkpoint or none."""
+        found, in_redis = self.in_database, self.in_redis
+        if found is not None and (found.clock, found.position) > (in_redis.clock, in_redis.position):
+            return found
+        return None
 
 
 def choose(facts: Facts) -> Choice:
     """Decide which checkpoint the collector resumes from. This function does no I/O."""
+    if (newer := facts.newer_in_database()) and facts.accepted_clock == str(newer.clock):
+        return Choice.DATABASE_AFTER_LOSS
     if _has_lost_entries(facts) or _has_lost_checkpoint(facts):
         return Choice.SOURCE_LOST_WRITES
     if facts.followed == facts.in_redis.cursor:

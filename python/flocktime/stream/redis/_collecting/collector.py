@@ -30,7 +30,7 @@ from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._collecting.checkpoints import Checkpoints, StreamPosition
 from flocktime.stream.redis._collecting.following import TableSink
 from flocktime.stream.redis._collecting.lease import Displaced, Lease
-from flocktime.stream.redis._collecting.resent import relabel_late
+from flocktime.stream.redis._collecting.resent import Repeats, relabel_late
 from flocktime.stream.redis._collecting.scan_gaps import refuse_gap, trimmed_until_ms
 from flocktime.stream.redis._collecting.sink import CallerSink, Sink
 from flocktime.stream.redis._collecting.steps import Steps, awaited
@@ -59,6 +59,7 @@ class Collector:
         self._aside = or_default(aside)
         self._has_aside = aside is not None
         self._engine, self._reached = checkpoints.empty()
+        self._repeats = Repeats(self._engine, self._reached)
         self._new_sink: Callable[[], Sink] = partial(CallerSink, lease, checkpoints)
         self._has_table = False
         self._is_saved = True
@@ -128,6 +129,7 @@ class Collector:
         if not (yield from self._lease.claim()):
             # Free the memory of the open windows while this collector stands by.
             self._engine, self._reached = self._checkpoints.empty()
+            self._repeats = Repeats(self._engine, self._reached)
             self._sink = self._new_sink()
             # Load the checkpoint as a test, so that an incompatible deployment fails while the old collector still runs.
             yield from self._checkpoints.load()
@@ -138,6 +140,7 @@ class Collector:
                 yield from self._lease.pause()
         self._engine, self._reached = yield from self._sink.resume(self._engine)
         self._refuse_if_followed()
+        self._repeats = Repeats(self._engine, self._reached)
         self._engine.windows.is_out_of_time = self._lease.is_renewal_due
         undelivered = len(self._engine.windows.outcomes)
         if not self._has_aside:
@@ -312,9 +315,13 @@ class Collector:
         if batch.is_last:
             reached.clock = max(reached.clock, batch.now_ms)
         yield from self._keeping_lease(self._engine.tick_steps(_at(reached.clock)))
+        if origins.has_resent:
+            self._mark_repeat(is_repeat=False)
+            # A user's function that stores the late events must not lose any, so it sees "resent" only for a scan's repeats.
+            are_all_doubtful = not self._has_aside and self._sink.may_include_lost_events()
+            is_doubtful = is_resent if are_all_doubtful else self._repeats.is_possible
+            relabel_late(self._engine.windows.outcomes, origins, is_doubtful)
         if not self._has_aside:
-            if origins.has_resent and self._sink.may_include_lost_events():
-                relabel_late(self._engine.windows.outcomes, origins)
             self._sink.claim_asides(self._engine, origins.entry_of)
 
     def _keeping_lease(self, work: Iterator[None]) -> Steps[None]:
@@ -354,10 +361,12 @@ class Collector:
                 if decoder.where is not None and not decoder.where(record):
                     self._has_fitted = True
                     continue
-                if origins.has_resent and self._must_withhold(entry):
-                    if all(is_wanted(record) for is_wanted in self._engine.query.windowed.stream._filters):
-                        self._put_aside(Aside(record, None, "resent"), entry, origins)
-                    continue
+                if origins.has_resent:
+                    if self._must_withhold(entry, arrival, record):
+                        if all(is_wanted(record) for is_wanted in self._engine.query.windowed.stream._filters):
+                            self._put_aside(Aside(record, None, "resent"), entry, origins)
+                        continue
+                    self._mark_repeat(is_repeat=self._repeats.is_possible(entry))
             except Exception as error:
                 raise_interrupt(error)
                 self._put_aside(Aside(record, None, "bad", error=error), entry, origins)
@@ -365,10 +374,18 @@ class Collector:
                 added.append(entry)
                 yield arrival, record
 
-    def _must_withhold(self, entry: Entry) -> bool:
+    def _must_withhold(self, entry: Entry, arrival: Timestamp, record: object) -> bool:
         """Whether the query could count this entry's event twice. ``resent.py`` explains why."""
         has_event_time = self._engine.query.windowed.stream.time is not None
+        if isinstance(self._engine.windows, Scanned):
+            repeats = self._repeats
+            return repeats.is_possible(entry) and (not has_event_time or repeats.is_waiting(arrival, record))
         return is_resent(entry) and not has_event_time and self._sink.may_include_lost_events()
+
+    def _mark_repeat(self, *, is_repeat: bool) -> None:
+        """Tell a scan whether its states may include the record that it receives next."""
+        if isinstance(self._engine.windows, Scanned):
+            self._engine.windows.is_repeat = is_repeat
 
     def _put_aside(self, aside: Aside, entry: Entry, origins: Origins) -> None:
         self._engine.windows.outcomes.append(aside)

@@ -2,16 +2,19 @@
 
 from __future__ import annotations
 
+import math
 import shlex
+from contextlib import suppress
 from dataclasses import asdict
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._process.monotonic import monotonic
+from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.asides import log_some
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._open_windows.sessions import Sessions
-from flocktime.stream._saving.damage import checked_field, is_number
+from flocktime.stream._saving.damage import Damage, checked_field, is_number
 from flocktime.stream._stopping import Stopped
 from flocktime.stream._table.aside_cells import described, record_json
 from flocktime.stream._table.asides import ADVICE
@@ -33,6 +36,7 @@ from flocktime.stream.redis._collecting.checkpoints import (
     checked_time,
 )
 from flocktime.stream.redis._collecting.choice import Choice, Facts, choose
+from flocktime.stream.redis._collecting.database_states import ACCEPTED, database_offer, forget_loss, position_in_stream
 from flocktime.stream.redis._collecting.lease import LEASE_S, Lease
 from flocktime.stream.redis._collecting.renewal import Renewal
 from flocktime.stream.redis._collecting.scan_gaps import check_losses
@@ -91,12 +95,8 @@ class TableSink:
             facts = yield from self._facts(stored)
             self._progress.details.describe(Outline.of(f"redis:{self._lease.stream}", self._engine.query.windowed))
             choice = choose(facts)
-            earlier = StreamPosition()
-            if choice is Choice.SOURCE_LOST_WRITES:
-                details = self._progress.details
-                earlier = StreamPosition(details.read_cursor, details.read_position, details.clock_ms)
             # Check before ``_apply`` replaces the database's checkpoint, which may be the last copy of a scan's states.
-            yield from check_losses(self._lease, self._engine, self._reached, earlier)
+            yield from self._check_losses(choice, facts)
             yield from self._apply(choice, facts, stored)
             self._begin_overwrites()
         if self._keeps_asides and choice in (Choice.DATABASE, Choice.FIRST_START):
@@ -244,7 +244,7 @@ class TableSink:
         reached = self._reached
         began = monotonic()
         if not self._engine.windows.outcomes:
-            details.clock_ms = max(details.clock_ms, reached.clock)
+            details.clock_ms = max(details.clock_ms, self._settled_ms())
             if checkpoint is not None or began >= self._search_at:
                 self._note_oldest_session()
         if reached.position >= details.read_position:
@@ -259,6 +259,12 @@ class TableSink:
         # Lengthen the lease if this commit was slow. The duration is capped, so that a commit that has waited through a
         # database outage does not cause a very long lease.
         self._lease.outlast(min(monotonic() - began, LEASE_S))
+
+    def _settled_ms(self) -> int:
+        """Return the log clock up to which all windows have closed. It lags while a scan waits for delayed records."""
+        engine = self._engine
+        lag = engine.clock - engine.windows.settled(engine.clock)
+        return self._reached.clock - math.ceil(1000 * engine.scale.seconds(lag))
 
     def _note_oldest_session(self) -> None:
         """Update ``kept_from_ms``. That visits all sessions, so it is done only about as often as a checkpoint is saved."""
@@ -277,7 +283,8 @@ class TableSink:
         """Ask Redis for the remaining facts that ``choose`` needs."""
         details = self._progress.details
         _check_details(details)
-        [followed] = yield from self._lease.run(scripts.LOAD, "followed")
+        followed, accepted = yield from self._lease.run(scripts.LOAD, "followed", ACCEPTED)
+        is_accepted = accepted and isinstance(self._engine.query, ScanDefinition)
         is_entry_missing = False
         if details.read_position > 0:
             is_entry_missing = not (yield from self._lease.run(scripts.CONTAINS, details.read_cursor))
@@ -288,7 +295,20 @@ class TableSink:
             progress=details,
             is_entry_missing=is_entry_missing,
             has_rows=not self._progress.was_empty,
+            accepted_clock=accepted.decode(errors="replace") if is_accepted else None,
         )
+
+    def _check_losses(self, choice: Choice, facts: Facts) -> Steps[None]:
+        """Raise ``RecordsDeleted`` if a scan's states would lack events, and no operator has accepted that."""
+        if choice is Choice.DATABASE_AFTER_LOSS:
+            return
+        details = facts.progress
+        earlier = StreamPosition()
+        if choice is Choice.SOURCE_LOST_WRITES:
+            earlier = StreamPosition(details.read_cursor, details.read_position, details.clock_ms)
+        newer = facts.newer_in_database()
+        offer = database_offer(self._lease, newer, details.read_position) if newer else ""
+        yield from check_losses(self._lease, self._engine, self._reached, earlier, offer)
 
     def _apply(self, choice: Choice, facts: Facts, stored: StoredCheckpoint | None) -> Steps[None]:
         """Act on the result of ``choose``. At this point, the engine contains Redis's checkpoint."""
@@ -316,6 +336,13 @@ class TableSink:
             case Choice.SOURCE_LOST_WRITES:
                 self._note_loss()
                 yield from self.save(self._engine, self._reached)
+            case Choice.DATABASE_AFTER_LOSS:
+                self._engine, saved = self._restored(stored)
+                records = self._engine.windows.records
+                self._reached = yield from position_in_stream(self._lease, saved, facts.in_redis, records)
+                self._note_loss()
+                yield from self.save(self._engine, self._reached)
+                yield from forget_loss(self._lease)
 
     def _warn_of_skipped_entries(self) -> None:
         self._lease.warn(
@@ -429,6 +456,8 @@ def _position_of(stored: StoredCheckpoint) -> StreamPosition:
     found = StreamPosition(cursor=stored.position.get("cursor", StreamPosition.cursor))
     if is_number(stored.position.get("position")):
         found.position = stored.position["position"]
+    with suppress(Damage):
+        found.clock = checked_time(stored.position, "clock")
     return found
 
 

@@ -22,10 +22,13 @@ from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.redis._entries import Batch, RecordsDeleted, ms_of
 
 
-def check_losses(lease: Lease, engine: Engine, reached: StreamPosition, earlier: StreamPosition) -> Steps[None]:
+def check_losses(
+    lease: Lease, engine: Engine, reached: StreamPosition, earlier: StreamPosition, offer: str = ""
+) -> Steps[None]:
     """Raise ``RecordsDeleted`` if a scan cannot compute the states again that it had before.
 
     ``reached`` is the position of the checkpoint in Redis. ``earlier`` is how far the scan is known to have read before.
+    ``offer`` is the result of ``database_offer``, if the database has newer states than Redis.
     """
     if not isinstance(engine.query, ScanDefinition):
         return
@@ -34,28 +37,33 @@ def check_losses(lease: Lease, engine: Engine, reached: StreamPosition, earlier:
     if is_ahead and not (yield from lease.run(scripts.CONTAINS, earlier.cursor)):
         lost_cursor = earlier.cursor
     if reached.position >= 0:
-        yield from _check_continuation(lease, reached, lost_cursor)
+        yield from _check_continuation(lease, reached, lost_cursor, offer)
     else:
-        yield from _check_beginning(lease, engine, earlier, has_lost_entries=lost_cursor is not None)
+        yield from _check_beginning(lease, engine, earlier, offer, has_lost_entries=lost_cursor is not None)
 
 
-def _check_continuation(lease: Lease, reached: StreamPosition, lost_cursor: str | None) -> Steps[None]:
+def _check_continuation(lease: Lease, reached: StreamPosition, lost_cursor: str | None, offer: str) -> Steps[None]:
     """Refuse a checkpoint if Redis has lost later entries that the scan had read, until an operator accepts that loss."""
     fields = yield from lease.run(scripts.LOAD, "lost_cursor", "accepted_cursor")
     lost, accepted = ((field or b"").decode(errors="replace") for field in fields)
     if lost_cursor is not None and lost in ("", accepted):
         lost = lost_cursor
         yield from lease.run_as_owner(scripts.SAVE, "lost_cursor", lost)
-    if lost not in ("", accepted):
-        command = shlex.join(["redis-cli", "HSET", lease.key, "accepted_cursor", lost])
-        raise RecordsDeleted(
-            f"Redis has lost entries of {lease.stream!r} up to {lost}, which the scan had already read. The state of every key "
-            f"is back at {_shown(reached.clock)}, and would lack the lost events for ever, unless a writer has resent them "
-            f"in time. Restore Redis if you can. To continue with these states, run: {command}"
-        )
+    if lost in ("", accepted):
+        return
+    cause = f"Redis has lost entries of {lease.stream!r} up to {lost}, which the scan had already read"
+    if offer:
+        raise RecordsDeleted(f"{cause}. Restore Redis if you can. {offer}")
+    command = shlex.join(["redis-cli", "HSET", lease.key, "accepted_cursor", lost])
+    raise RecordsDeleted(
+        f"{cause}. The state of every key is back at {shown(reached.clock)}, and would lack the lost events for ever, "
+        f"unless a writer has resent them in time. Restore Redis if you can. To continue with these states, run: {command}"
+    )
 
 
-def _check_beginning(lease: Lease, engine: Engine, earlier: StreamPosition, *, has_lost_entries: bool) -> Steps[None]:
+def _check_beginning(
+    lease: Lease, engine: Engine, earlier: StreamPosition, offer: str, *, has_lost_entries: bool
+) -> Steps[None]:
     """Refuse to begin with empty states if Redis has lost the checkpoint, and some of its entries too."""
     [stored] = yield from lease.run(scripts.LOAD, "lost_until")
     if stored is None and earlier.position <= 0:
@@ -71,12 +79,12 @@ def _check_beginning(lease: Lease, engine: Engine, earlier: StreamPosition, *, h
     if batch.deleted:
         until_ms = max(until_ms, trimmed_until_ms(batch))
     if until_ms:
-        as_of = f" as of {_shown(earlier.clock)}" if earlier.clock else ""
+        as_of = f" as of {shown(earlier.clock)}" if earlier.clock else ""
         cause = (
             f"Redis has lost the checkpoint {lease.key}, with the state of every key{as_of}, and {lease.stream!r} "
             "no longer contains all the entries for those states. Restore Redis from a backup if you can"
         )
-        refuse_gap(engine, until_ms, cause)
+        refuse_gap(engine, until_ms, cause, offer)
 
 
 def trimmed_until_ms(batch: Batch) -> int:
@@ -84,7 +92,7 @@ def trimmed_until_ms(batch: Batch) -> int:
     return ms_of(batch.entries[0][0]) if batch.entries else batch.latest_ms
 
 
-def refuse_gap(engine: Engine, missing_until_ms: int, cause: str) -> None:
+def refuse_gap(engine: Engine, missing_until_ms: int, cause: str, offer: str = "") -> None:
     """Raise ``RecordsDeleted`` if the scan needs records that arrived by this time."""
     scanned = cast("Scanned", engine.windows)
     scale, stream = engine.scale, engine.query.windowed.stream
@@ -97,11 +105,13 @@ def refuse_gap(engine: Engine, missing_until_ms: int, cause: str) -> None:
     since = scale.show((latest // second + 1) * second)
     if isinstance(since, datetime):
         since = since.isoformat()
+    if offer:
+        raise RecordsDeleted(f"{cause}. {offer}\nTo discard every state instead, pass since={since!r} to scan()")
     raise RecordsDeleted(
         f"{cause}. The scan's states would lack the missing records for ever. "
         f"To begin each key with its initial state after those records, pass since={since!r} to scan()"
     )
 
 
-def _shown(ms: int) -> str:
+def shown(ms: int) -> str:
     return str(Timestamp(1000 * ms).to_datetime())
