@@ -1,6 +1,7 @@
 """A collector keeps its lease while a window closes, however long its keys take together."""
 
 import asyncio
+import threading
 from contextlib import aclosing, closing
 from itertools import islice
 from types import SimpleNamespace
@@ -87,3 +88,27 @@ def test_one_slow_key_lengthens_the_lease(server, client, clock, seconds, lease_
 
     first_panes(QUERIES["tumbling"](slow), server)
     assert int(client.hget(CHECKPOINT, "lease")) == lease_ms
+
+
+def test_a_displaced_collector_lengthens_the_lease_of_its_successor(client, clock):
+    """The successor needs just as long for that key, and would otherwise be displaced in turn."""
+    stop = threading.Event()
+
+    def slow(_):
+        clock.now += 20
+        client.hset(CHECKPOINT, "owner", "successor")
+        stop.set()
+
+    assert list(results(QUERIES["scan"](slow), client, "events", name="test", retention=None, stop=stop)) == []
+    assert client.hmget(CHECKPOINT, "owner", "lease") == [b"successor", b"45000"]
+
+
+def test_the_lease_shrinks_only_after_an_hour_without_a_long_pause(client, clock):
+    """Otherwise a key that is slow in every window would cause a takeover each hour."""
+    held = lease.Lease(client, "events", "test")
+    lengths = []
+    for pause_s in 20, 19, 0, 0:
+        clock.now += 3000
+        held.outlast(pause_s)
+        lengths.append(held.length_s)
+    assert lengths == [60, 60, 60, 15]

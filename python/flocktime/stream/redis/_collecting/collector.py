@@ -326,13 +326,10 @@ class Collector:
 
     def _keeping_lease(self, work: Iterator[None]) -> Steps[None]:
         """Let the engine work, and renew the lease whenever the engine yields, which it does between the keys of a window."""
-        lease = self._lease
         began = monotonic()
         for _ in chain(work, [None]):
-            if lease.is_renewal_due():
-                # A single key can outlast the lease too. But the process may also have been frozen, so limit each increase.
-                lease.outlast(min(monotonic() - began, lease.length_s))
-                yield from lease.renew_if_due()
+            if self._lease.is_renewal_due():
+                yield from self._lease.renew_after_work(monotonic() - began)
                 began = monotonic()
 
     def _records(self, batch: Batch, origins: Origins) -> Iterator[tuple[Timestamp, object]]:

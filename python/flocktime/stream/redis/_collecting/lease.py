@@ -96,7 +96,7 @@ class Lease:
             yield from self.run_as_owner(scripts.RENEW)
 
     def outlast(self, pause_s: float) -> None:
-        """Make the lease at least three times as long as ``pause_s``. An hour after it was lengthened, it can shrink again.
+        """Make the lease at least three times as long as ``pause_s``. It shrinks again after an hour without such a pause.
 
         ``pause_s`` is the duration of an operation during which this collector could not renew the lease. If such pauses
         exceeded the lease, two collectors would keep taking the lease from each other.
@@ -104,6 +104,19 @@ class Lease:
         if 3 * pause_s > self.length_s or monotonic() > self._shorten_at:
             self.length_s = max(LEASE_S, 3 * pause_s)
             self._shorten_at = monotonic() + 3600
+        elif 6 * pause_s > self.length_s:
+            self._shorten_at = monotonic() + 3600
+
+    def renew_after_work(self, work_s: float) -> Steps[None]:
+        """Renew the lease after a computation that could not be interrupted, and that any successor must repeat."""
+        # The process may only have been frozen, so limit each increase.
+        self.outlast(min(work_s, self.length_s))
+        try:
+            yield from self.run_as_owner(scripts.RENEW)
+        except Displaced:
+            # The successor is busy with the same computation, and does not know yet how long it takes.
+            yield from self.run(scripts.LENGTHEN)
+            raise
 
     def release(self) -> Steps[None]:
         """Release the lease, so that a standby can take over at once. If the call fails, the lease expires by itself."""
