@@ -20,4 +20,11 @@ def score(recent: list[int] | None, event: Event) -> tuple[list[int], float]:
     return recent, event["cents"] * len(recent) / sum(recent)
 
 
-JOBS = {"running total": add, "last ten values": score}
+def count_visitors(seen: set[str] | None, event: Event) -> tuple[set[str], int]:
+    seen = seen or set()
+    seen.add(event["visitor"])
+    return seen, len(seen)
+
+
+SMALL_STATES = {"running total": add, "last ten values": score}
+JOBS = SMALL_STATES | {"set of ids": count_visitors}
