@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from random import Random
 from typing import Any
 
@@ -33,3 +34,12 @@ def log(random: Random) -> list[dict[str, Any]]:
 
 def interrupt() -> None:
     raise TimeLimit
+
+
+def time_limit(_signal=None, _frame=None):
+    raise TimeLimit
+
+
+def interrupt_like_a_handler():
+    """``raise_interrupt`` recognises a handler by its argument, the frame that calls it."""
+    time_limit(0, sys._getframe())

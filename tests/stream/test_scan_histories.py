@@ -23,7 +23,7 @@ from tests.stream.baskets import (
     run_with_ticks_and_restores,
     summary,
 )
-from tests.stream.interrupted import TimeLimit
+from tests.stream.interrupted import TimeLimit, interrupt_like_a_handler
 from tests.tracing import interrupters
 
 MAX_DELAY_US = 2 * SECOND_US
@@ -163,15 +163,6 @@ class Customer:
 
     def __hash__(self):
         return hash(self.name)
-
-
-def time_limit(_signal=None, _frame=None):
-    raise TimeLimit
-
-
-def interrupt_like_a_handler():
-    """``raise_interrupt`` recognises a handler by its argument, the frame that calls it."""
-    time_limit(0, sys._getframe())
 
 
 def eventful_history():

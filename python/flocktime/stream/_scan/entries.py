@@ -14,8 +14,9 @@ from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream.folds._copies import SCALARS
 
 #: A waiting record: its event time in ticks, its timestamp as an integer or 0, its position in the input, a copy of the
-#: record, and whether that copy is a dictionary of immutable values.
-Entry = tuple[Any, int, int, Any, bool]
+#: record, and whether that copy is a dictionary of immutable values. An entry without a position is an *alarm*: it has no record,
+#: and lets the key's timers before its time fire.
+Entry = tuple[Any, int, int | None, Any, bool]
 
 IMMUTABLE: Final = SCALARS | {Decimal, Timestamp, date, datetime, timedelta}
 #: The timestamp of a key whose state includes no record yet.
@@ -57,8 +58,18 @@ def entry_for(record: Any, time: Any, stamp: Timestamp | None, position: int) ->
         ) from error
 
 
+def alarm_at(time: Any) -> Entry:
+    return time, 0, None, None, True
+
+
+def is_alarm(entry: Entry) -> bool:
+    return entry[2] is None
+
+
 def sort(entries: list[Entry]) -> None:
     """Sort by timestamp. If some records have none, sort by time, and let the timestamps and then the arrivals break ties."""
+    if entries[-1][2] is None:  # An alarm is appended only to sorted entries.
+        return
     if any(map(_stamp_of, entries)):
         entries.sort(key=_stamp_of)
     if not _stamp_of(entries[0]):

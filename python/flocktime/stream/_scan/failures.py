@@ -10,17 +10,19 @@ from typing import Any, Final
 
 from flocktime._process.monotonic import monotonic
 
-#: Failures of restored states withhold checkpoints for at most this long, because the records may be malformed instead.
+#: Failures of restored states or of timers withhold checkpoints for at most this long, because the code may be right,
+#: and the records malformed.
 _WITHHOLD_S: Final = 3600
 
 
 class Failures:
-    """Notices that the ``step`` of a new deployment is probably wrong.
+    """Notices that the ``step`` or ``on_timer`` of a new deployment is probably wrong.
 
     A collector then stores no checkpoint, so that the corrected deployment reads the rejected records again.
 
     Attributes:
         is_watching: Whether ``note_success`` can still change anything.
+        has_fired: Whether ``on_timer`` has returned a valid result.
     """
 
     def __init__(self, restored: Iterable[Any] = ()) -> None:
@@ -30,6 +32,8 @@ class Failures:
         self._restored = set(restored)
         self._refused: set[Any] = set()
         self._withhold_until_s = 0.0
+        self.has_fired = False
+        self._timers_withhold_until_s = 0.0
 
     def note_success(self, key: Any, *, had_state: bool) -> None:
         """Record that ``step`` has accepted a record. ``had_state`` is false if the key has begun again with ``initial``."""
@@ -47,6 +51,10 @@ class Failures:
             if len(self._refused) > 1 and not self._withhold_until_s:
                 self._withhold_until_s = monotonic() + _WITHHOLD_S
 
+    def note_failed_timer(self) -> None:
+        if not self._timers_withhold_until_s:
+            self._timers_withhold_until_s = monotonic() + _WITHHOLD_S
+
     def objection(self) -> str | None:
         """Return the reason why no checkpoint should be stored now, if there is one."""
         if self._has_failed and not self._has_succeeded:
@@ -56,6 +64,12 @@ class Failures:
             return (
                 f"step has failed for the saved states of {len(self._refused):,} keys, and has accepted no saved state. "
                 f"For another {remaining_s / 60:.0f} minutes, a corrected step can receive those records again"
+            )
+        remaining_s = self._timers_withhold_until_s - monotonic()
+        if self._timers_withhold_until_s and not self.has_fired and remaining_s > 0:
+            return (
+                "on_timer has failed for every timer. "
+                f"For another {remaining_s / 60:.0f} minutes, a corrected on_timer can receive those timers again"
             )
         return None
 

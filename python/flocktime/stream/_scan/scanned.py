@@ -15,9 +15,9 @@ from flocktime._process.log import logger
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._open_windows.base import OutOfTime, Panes, new_tuple
 from flocktime.stream._scan.closings import HORIZON_S, Closings
-from flocktime.stream._scan.entries import NEVER_STEPPED, Entry, entry_for, sort
+from flocktime.stream._scan.entries import NEVER_STEPPED, Entry, entry_for, is_alarm, sort
 from flocktime.stream._scan.failures import Failures, release_frames
-from flocktime.stream._scan.states import States
+from flocktime.stream._scan.states import Row, States
 from flocktime.stream._scan.stepping import Alive, Carried, Rejection, Stepper
 from flocktime.stream.folds import Folding
 from flocktime.stream.outcomes import Aside, Pane
@@ -26,7 +26,7 @@ from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 #: Keys are retired this often during one period of ``expire``, and forgotten this often during one horizon.
 _SWEEPS: Final = 8
 #: A batch keeps all its records in the slice with this number. Each state is then unpickled once, instead of once per window.
-_WHOLE_BATCH: Final = 0
+WHOLE_BATCH: Final = 0
 #: At most this many large states stay alive, because an object needs about ten times the memory of its pickle.
 _MOST_ALIVE: Final = 10_000
 #: A warning is logged when the keys reach this share of ``max_open``.
@@ -51,7 +51,7 @@ class Scanned(Panes):
         self._is_batch = is_batch
         self._stepper = Stepper(scan, scale, is_batch=is_batch)
         self._states = States(self._stepper, scale, any_order=scan.any_order)
-        self._closings = Closings(scale, self.step, self.delay)
+        self.closings = Closings(scale, self.step, self.delay)
         #: Open windows that need no check of a record's time. That holds until ``due``, so ``advance`` empties the set.
         self._accepting: set[int] = set()
         #: The keys whose states may be alive.
@@ -86,17 +86,20 @@ class Scanned(Panes):
         self._add_checked(entry, int(number), key, clock)  # ``int`` raises ValueError if the record's time is NaN.
 
     def _add_checked(self, entry: Entry, own: int, key: Any, clock: Any) -> None:
-        time, states, closings = entry[0], self._states, self._closings
+        time, states, closings = entry[0], self._states, self.closings
         if self.since is not None and self._scale.moved(time, 0) < self.since:
             self.ignored += 1
             self.records += 1
             return
         if self._is_batch:
-            number = _WHOLE_BATCH
-        elif (number := closings.window_for(own, clock)) != own and self._is_late(entry, own, key, clock):
+            number = WHOLE_BATCH
+        elif (number := closings.window_for(own, clock)) != own and self._is_late(
+            entry, own, key, closings.trusted(clock)
+        ):
             # The rest of this writer's backlog may follow, so a late record prolongs a pause too.
-            if number in self.slices and not closings.is_beyond_horizon(own, clock):
-                closings.note_arrival(number, time, clock)
+            is_recent = not closings.is_beyond_horizon(own, closings.trusted(clock))
+            if is_recent and number in self.slices and closings.note_arrival(number, time, clock):
+                self.due = clock
             self.missed = "late", (self._bounds(own)[:2],)
             return
         if key not in states.live:
@@ -107,8 +110,8 @@ class Scanned(Panes):
                 self._warn_of_limit()
             states.revive(key, time)
             self.open = len(states.live)
-        if not self._is_batch:
-            closings.note_arrival(number, time, clock)
+        if not self._is_batch and closings.note_arrival(number, time, clock):
+            self.due = clock
         if number not in self.slices:
             due = closings.add(number)
             if due < self.due:  # noqa: PLR1730  # min() is slower
@@ -122,12 +125,12 @@ class Scanned(Panes):
 
     def _is_late(self, entry: Entry, own: int, key: Any, clock: Any) -> bool:
         """Whether a record whose own window has closed cannot join a later window."""
-        if self._closings.is_beyond_horizon(own, clock):
+        if self.closings.is_beyond_horizon(own, clock):
             return True
         time, stamp = entry[:2]
         if self._states.has_passed(key, time, stamp, is_repeat=self.is_repeat):
             return True
-        return self._states.needs_dropped_state(key, time, clock - self._closings.state_reach)
+        return self._states.needs_dropped_state(key, time, clock - self.closings.state_reach)
 
     def _warn_of_limit(self) -> None:
         self._warn_from = self.max_open
@@ -141,8 +144,8 @@ class Scanned(Panes):
     def _accept_if_calm(self, number: int, clock: Any) -> None:
         """Open the fast path to a window, for as long as none of its records can need a check."""
         is_after_since = self.since is None or self.since <= self._scale.moved(number * self.step, 0)
-        if is_after_since and self._closings.is_calm(number, clock):
-            self.due = min(self.due, self._closings.heard_until)
+        if is_after_since and self.closings.is_calm(number, clock):
+            self.due = min(self.due, self.closings.heard_until)
             self._accepting.add(number)
 
     def _bounds(self, number: Any) -> tuple[Any, Any, int]:
@@ -152,8 +155,11 @@ class Scanned(Panes):
         return self._scale.show(start), self._scale.show(start + self.step), self._scale.epoch(start)
 
     def advance(self, clock: Any, most: int = 0) -> bool:
-        closings, limit = self._closings, len(self.outcomes) + most
+        closings, limit = self.closings, len(self.outcomes) + most
         self._accepting.clear()
+        latest = clock
+        if closings.gaps:
+            clock = closings.trusted(clock)
         while closings.numbers and (closes_at := closings.begin_closing(clock)) <= clock:
             if most and len(self.outcomes) >= limit:
                 self.due = closes_at
@@ -173,12 +179,14 @@ class Scanned(Panes):
             self._sweep(clock)
         self.open = len(self._states.live)
         self.due = closes_at if closings.numbers and closes_at < self._sweep_at else self._sweep_at
+        if clock < latest:
+            self.due = min(until for until in closings.gaps.values() if until > latest)
         return True
 
     def settled(self, clock: Any) -> Any:
         """Return the log clock as it would be without a pause: every window that was due by that time has closed."""
-        numbers = self._closings.numbers
-        return min(clock, self._closings.due(numbers[0]) - 1) if numbers else clock
+        numbers, clock = self.closings.numbers, self.closings.trusted(clock)
+        return min(clock, self.closings.due(numbers[0]) - 1) if numbers else clock
 
     def _sweep(self, clock: Any) -> None:
         """Retire and forget keys. That happens at fixed times, so that ticks make no difference."""
@@ -188,7 +196,7 @@ class Scanned(Panes):
             self._retire_at = now + self._retire_every
         if self._forget_at <= clock:
             now = clock // self._forget_every * self._forget_every
-            self._states.forget(now - self._closings.reach, now - self._closings.state_reach)
+            self._states.forget(now - self.closings.reach, now - self.closings.state_reach)
             self._forget_at = now + self._forget_every
         self._sweep_at = min(self._retire_at, self._forget_at)
 
@@ -226,7 +234,7 @@ class Scanned(Panes):
             panes: tuple[Pane, ...] = ()
             if outputs:
                 panes = (new_tuple(Pane, (key, start, end, epoch, {"outputs": outputs}, "on-time", 0, ())),)
-            if carried[2] is None and self._stepper.initial is None:
+            if carried[2] is None and carried[3] is None and self._stepper.initial is None:
                 states.retire(key, carried)
             elif type(carried[2]) is Alive:
                 self._store(key, carried)
@@ -234,18 +242,23 @@ class Scanned(Panes):
                 live[key] = carried
             outcomes += panes
             del entries[:]
+        if states.changed is not None:
+            states.changed.update(self.slices.get(number, ()))
         self.slices.pop(number, None)
 
     def _close_batch(self) -> None:
-        for key, entries in self.slices.get(_WHOLE_BATCH, {}).items():
+        for key, entries in self.slices.get(WHOLE_BATCH, {}).items():
             if entries:
                 sort(entries)
-                self._close_with_asides(_WHOLE_BATCH, key, entries)
+                self._close_with_asides(WHOLE_BATCH, key, entries)
+        self._sort_outcomes()
+        self.slices.pop(WHOLE_BATCH, None)
+
+    def _sort_outcomes(self) -> None:
         outcomes = self.outcomes
         ordered = sorted(outcomes, key=_place_in_batch)
         outcomes *= 0
         outcomes += ordered
-        self.slices.pop(_WHOLE_BATCH, None)
 
     def _store(self, key: Any, carried: Carried) -> None:
         """Replace what a live key carries. That change is the last thing that this method does."""
@@ -259,14 +272,17 @@ class Scanned(Panes):
             self._states.live[key] = carried
 
     def _note_success(self, key: Any, before: Carried, entries: list[Entry]) -> None:
-        self.failures.note_success(key, had_state=not self._stepper.has_expired(before[0], entries[0][0]))
+        if not is_alarm(entries[0]):
+            has_expired = before[3] is None and self._stepper.has_expired(before[0], entries[0][0])
+            self.failures.note_success(key, had_state=not has_expired)
 
     def _close_with_asides(self, number: int, key: Any, entries: list[Entry]) -> None:
         """Step a key's records like ``_close``, and report those that fail."""
         self._pack(key)
         before = self._states.live.get(key) or self._states.revive(key, entries[0][0])
         (carried, outputs), rejected = self._stepper.recover(before, entries)
-        if len(rejected) < len(entries):
+        omitted = {entry[2] for entry, _ in rejected}
+        if any(not is_alarm(entry) and entry[2] not in omitted for entry in entries):
             self._note_success(key, before, entries)
         panes = []
         if self._is_batch:
@@ -282,12 +298,18 @@ class Scanned(Panes):
         asides = []
         for (time, _, position, record, _), error in rejected:
             windows = (self._bounds(time // self.step)[:2],)
-            asides.append(Aside(record, position, "late" if error is None else "bad", windows, None, error))
-        bad = [each for each in asides if each.reason == "bad"]
-        late_count, bad_count = len(asides) - len(bad), len(bad)
+            if position is None:
+                self.failures.note_failed_timer()
+                timer = {"key": key, "timer": self._scale.show(time)}
+                asides.append(Aside(timer, None, "bad", windows, None, error))
+            else:
+                asides.append(Aside(record, position, "late" if error is None else "bad", windows, None, error))
+            if error is not None:
+                self._errors.append(error)
+        bad = [each for each in asides if each.reason == "bad" and each.position is not None]
+        late_count, bad_count = sum(each.reason == "late" for each in asides), len(bad)
         if bad:
             self.failures.note_failure(key)
-            self._errors += (error for _, error in rejected if error is not None)
         self._store(key, carried)
         self.outcomes += asides
         self.overtaken += late_count
@@ -315,9 +337,19 @@ class Scanned(Panes):
             for number, own in by_window.items()
         ]
 
+    def track_changes(self) -> None:
+        """Omit the states from saved runs, because the caller stores the result of ``take_changes`` instead."""
+        if self._states.changed is None:
+            self._states.changed = set()
+
+    def take_changes(self) -> dict[Any, Row | None]:
+        """Return the saved form of each key that has changed since the previous call, or ``None`` if it was forgotten."""
+        self.pack_all()
+        return self._states.take_changes()
+
     def keys(self) -> Iterable[Any]:
         self.pack_all()  # Undoing a record can finish a key.
-        return self._states.live
+        return self._states.live if self._states.changed is None else ()
 
     def latest_panes(self) -> list[Pane]:
         return []
@@ -327,7 +359,7 @@ class Scanned(Panes):
         return {
             **self._shared_to_data({}),
             **self._states.to_data(set().union(*self.slices.values())),
-            **self._closings.to_data(),
+            **self.closings.to_data(),
             "slices": {},
             "windows": [],
             "entries": self.slices,
@@ -338,20 +370,20 @@ class Scanned(Panes):
     def restore(self, data: dict[str, Any]) -> None:
         states = self._states
         states.restore(data)
-        self._closings.restore(data)
+        self.closings.restore(data)
         # A later value would skip records that the saved states need.
         self.since = data["since"]
         self.ignored, self.overtaken, self.failed = data["totals"]
         self.slices = data["entries"]
         for number in self.slices:
-            self._closings.add(number)
+            self.closings.add(number)
         waiting = set().union(*self.slices.values())
         for key in [key for key, carried in states.live.items() if states.has_finished(carried) and key not in waiting]:
             states.retire(key, states.live[key])
         self.open = len(states.live)
         initial = self._stepper.initial
         self.failures = Failures(
-            key for key, (_, stamp, state) in states.live.items() if stamp != NEVER_STEPPED and state != initial
+            key for key, (_, stamp, state, _, _) in states.live.items() if stamp != NEVER_STEPPED and state != initial
         )
 
     def retime(self, earlier: Panes, clock: Any) -> None:
@@ -371,4 +403,6 @@ def _in_time(
 
 def _place_in_batch(outcome: Pane | Aside) -> tuple[Any, ...]:
     """Asides come first, so that a bad record raises before the first pane. Panes follow in the order of their windows."""
-    return (-1, outcome.position) if isinstance(outcome, Aside) else (outcome.epoch, outcome.start)
+    if isinstance(outcome, Aside):
+        return -1, AFTER_ALL if outcome.position is None else outcome.position
+    return outcome.epoch, outcome.start
