@@ -86,7 +86,6 @@ def plain_loop(events, expire_ms):
             timer = again and latest + REPEAT_MS
         if "id" not in event:
             break
-        sometimes(timer == event["at"], "a record has the time of a timer")
         has_expired = timer is None and event["at"] - latest >= expire_ms
         try:
             state, output, *wait = step(None if has_expired else deepcopy(state), event)
@@ -156,6 +155,8 @@ def test_seeded_histories(campaign):
         is_delayed = {event["id"] for event in events if event["received"] - event["at"] > MAX_DELAY_MS}
         assert late_ids(found) <= is_delayed, f"seed {seed}"
         sometimes(late_ids(found), "a record is late")
+        fired = {(key, each[1]) for key in "abcd" for each in summary(found, key)[0] if each[0] == "timer"}
+        sometimes(any((event["key"], event["at"]) in fired for event in events), "a record has the time of a timer")
         sometimes(is_delayed - late_ids(found), "a delayed record is accepted")
 
 

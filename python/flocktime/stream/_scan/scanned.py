@@ -202,12 +202,15 @@ class Scanned(Panes):
 
     def _retire_expired(self, now: Any) -> None:
         """Retire the keys whose states have expired for every punctual record. This changes no output."""
-        states, waiting = self._states, set().union(*self.slices.values())
+        states, waiting = self._states, self._waiting_keys()
         for key in states.expired(now - self.delay - self.step):
             if key not in waiting:
                 self._pack(key)
                 if carried := states.live.get(key):
                     states.retire(key, carried)
+
+    def _waiting_keys(self) -> set[Any]:
+        return {key for waiting in self.slices.values() for key, entries in waiting.items() if entries}
 
     def _close(self, number: int) -> None:
         states, live, outcomes = self._states, self._states.live, self.outcomes
@@ -358,7 +361,7 @@ class Scanned(Panes):
         self.pack_all()
         return {
             **self._shared_to_data({}),
-            **self._states.to_data(set().union(*self.slices.values())),
+            **self._states.to_data(self._waiting_keys()),
             **self.closings.to_data(),
             "slices": {},
             "windows": [],
@@ -377,7 +380,7 @@ class Scanned(Panes):
         self.slices = data["entries"]
         for number in self.slices:
             self.closings.add(number)
-        waiting = set().union(*self.slices.values())
+        waiting = self._waiting_keys()
         for key in [key for key, carried in states.live.items() if states.has_finished(carried) and key not in waiting]:
             states.retire(key, states.live[key])
         self.open = len(states.live)
