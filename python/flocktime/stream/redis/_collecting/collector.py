@@ -169,7 +169,8 @@ class Collector:
             if monotonic() >= save_at:
                 save_at = yield from self._save_and_trim()
             if waiting:
-                yield from self._lease.renew_if_due()
+                if self._lease.is_renewal_due():  # This check avoids creating a generator for each pane.
+                    yield from self._lease.renew_if_due()
                 began = monotonic()
                 self._is_delivering = True
                 yield from self._deliver(waiting[0])

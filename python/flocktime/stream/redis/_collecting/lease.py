@@ -101,7 +101,7 @@ class Lease:
         ``pause_s`` is the duration of an operation during which this collector could not renew the lease. If such pauses
         exceeded the lease, two collectors would keep taking the lease from each other.
         """
-        if 3 * pause_s > self.length_s or monotonic() > self._shorten_at:
+        if 3 * pause_s > self.length_s or (self.length_s > LEASE_S and monotonic() > self._shorten_at):
             self.length_s = max(LEASE_S, 3 * pause_s)
             self._shorten_at = monotonic() + 3600
         elif 6 * pause_s > self.length_s:
