@@ -1,9 +1,10 @@
 """A whole job from Kafka into PostgreSQL, beside a hand-written loop, Pathway, Bytewax and Quix Streams.
 
 The engines read the same topic in turns, and must store the same rows. The limits apply to the median ratio of CPU times, for
-the collector and PostgreSQL together. In the live shapes, flocktime and Pathway keep up with a producer instead.
+the collector and PostgreSQL together. In the live shapes, flocktime and Pathway keep up with a producer instead. In the shapes
+of running totals, flocktime, Bytewax and Quix Streams keep a durable state for each key.
 
-Takes 11 min. Needs root, PostgreSQL, Java 25, KAFKA_JARS and the engines in benches/comparison/README.md.
+Takes 15 min. Needs root, PostgreSQL, Java 25, KAFKA_JARS and the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations
@@ -14,7 +15,7 @@ from statistics import median
 from typing import TYPE_CHECKING
 
 from benches.common import command
-from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS, SHAPES
+from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS, SHAPES, TOTAL_SHAPES
 from benches.comparison.pins import check_bytewax, check_engines
 from tests.campaigns.common.figures import Table
 from tests.campaigns.common.processes import HarnessError
@@ -27,9 +28,11 @@ if TYPE_CHECKING:
 
 PEERS = ["pathway", "bytewax", "quix"]
 ENGINES = ["loop", "flocktime", *PEERS]
-#: These engines take the longest, and no limit depends on them. They run only in the first turn of the smaller shapes.
+#: These engines take the longest, and no limit of the windows depends on them. They run only in the smaller shapes' first turn.
 SLOW_ENGINES = {"bytewax", "quix"}
 LIVE_ENGINES = ["flocktime", "pathway"]
+TOTAL_ENGINES = ["flocktime", "bytewax", "quix"]
+ALL_SHAPES = [*SHAPES, *LIVE_PARTITIONS, *TOTAL_SHAPES]
 SMALLER_SHAPES = {"usual", "tenfold"}
 #: The highest acceptable CPU time of flocktime, by shape and by the engine that it is compared with.
 LIMITS = {
@@ -39,6 +42,10 @@ LIMITS = {
     ("tenfold", "pathway"): 0.9,
     ("keys", "pathway"): 1.05,
     ("partitions", "pathway"): 1.25,
+    ("totals", "bytewax"): 1,
+    ("totals", "quix"): 1,
+    ("many_totals", "bytewax"): 1,
+    ("many_totals", "quix"): 1,
 }
 
 
@@ -46,7 +53,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
     """Measure the engines and print their table. Returns the exit code."""
     defaults = {
         "engines": ",".join(ENGINES),
-        "shapes": ",".join([*SHAPES, *LIVE_PARTITIONS]),
+        "shapes": ",".join(ALL_SHAPES),
         "messages": 100_000,
         "turns": 3,
         "restarts": 1,
@@ -58,7 +65,7 @@ def main(arguments: Sequence[str] | None = None) -> int:
 def measure(*, engines: str, shapes: str, messages: int, turns: int, restarts: int, seconds: int) -> Table:
     """Measure the engines on the shapes. The names of both are separated by commas."""
     engine_names = command.chosen("engine", engines, ENGINES)
-    shape_names = command.chosen("shape", shapes, [*SHAPES, *LIVE_PARTITIONS])
+    shape_names = command.chosen("shape", shapes, ALL_SHAPES)
     if messages < 1 or turns < 1:
         raise ValueError(f"--messages and --turns must be at least 1, not {messages} and {turns}")
     if seconds < 5:
@@ -66,14 +73,19 @@ def measure(*, engines: str, shapes: str, messages: int, turns: int, restarts: i
     _check_environment(engine_names)
     # --help must work without the drivers.
     from benches.comparison.kafka_to_postgres.servers import running
+    from benches.comparison.kafka_to_postgres.totals import TotalsBacklog
     from benches.comparison.kafka_to_postgres.trials import Backlog, restart_seconds
 
     settings = {"messages": messages, "turns": turns, "restarts": restarts, "seconds": seconds}
-    table = Table("kafka_to_postgres", "JSON from Kafka, through keyed windows, into PostgreSQL", settings)
+    table = Table("kafka_to_postgres", "JSON from Kafka, through keyed windows or states, into PostgreSQL", settings)
     with running(os.environ["KAFKA_JARS"]) as servers:
         for shape in shape_names:
             if shape in LIVE_PARTITIONS:
                 _add_live_costs(table, servers, shape, [each for each in engine_names if each in LIVE_ENGINES], seconds)
+                continue
+            if shape in TOTAL_SHAPES:
+                backlog = TotalsBacklog(servers, shape, messages)
+                _add_totals(table, backlog, shape, [each for each in engine_names if each in TOTAL_ENGINES], turns)
                 continue
             backlog = Backlog(servers, shape, messages)
             running_engines = [each for each in engine_names if shape in SMALLER_SHAPES or each not in SLOW_ENGINES]
@@ -109,7 +121,7 @@ def _take_turns(backlog: Backlog, shape: str, engines: list[str], turns: int) ->
             print(
                 f"{shape}, turn {turn}: {engine} {cost.collector_us:.1f} + {cost.postgres_us:.1f} us", file=sys.stderr
             )
-        engines = [engine for engine in reversed(engines) if engine not in SLOW_ENGINES]
+        engines = [engine for engine in reversed(engines) if shape in TOTAL_SHAPES or engine not in SLOW_ENGINES]
     return costs
 
 
@@ -119,6 +131,15 @@ def _add_costs(table: Table, label: str, costs: list[Cost]) -> None:
     table.add("  in PostgreSQL", median(cost.postgres_us for cost in costs), "us")
     table.add("  peak memory", round(median(cost.peak_mib for cost in costs)), "MiB")
     table.add("  rows written", median(cost.rows_written for cost in costs))
+
+
+def _add_totals(table: Table, backlog: Backlog, shape: str, engines: list[str], turns: int) -> None:
+    costs = _take_turns(backlog, shape, engines, turns)
+    for engine in engines:
+        _add_costs(table, f"{shape}: {engine}", costs[engine])
+    table.remarks.append(f"{shape}: all engines have stored the same totals")
+    if "flocktime" in costs:
+        _add_ratios(table, shape, costs)
 
 
 def _add_live_costs(table: Table, servers: Servers, shape: str, engines: list[str], seconds: int) -> None:

@@ -8,13 +8,16 @@ import time
 from importlib import import_module
 from typing import NamedTuple
 
-from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS
+from benches.comparison.kafka_to_postgres.workload import LIVE_PARTITIONS, TOTAL_SHAPES
 
 TABLE = "results"
 #: All engines except flocktime, which creates its own table, store their rows in this table.
 CREATE_TABLE = f"""CREATE TABLE {TABLE}
     (key text, window_start bigint, n bigint, total bigint, top bigint, PRIMARY KEY (key, window_start))"""
 CREATE_SESSIONS = f"CREATE TABLE {TABLE} (key bigint PRIMARY KEY, window_start bigint, steps text)"
+CREATE_TOTALS = f"CREATE TABLE {TABLE} (key text, position bigint, total bigint, PRIMARY KEY (key, position))"
+UPSERT_TOTALS = f"""INSERT INTO {TABLE} SELECT * FROM unnest(%s::text[], %s::bigint[], %s::bigint[])
+    ON CONFLICT (key, position) DO UPDATE SET total = excluded.total"""
 UPSERT = f"""INSERT INTO {TABLE} SELECT * FROM unnest(%s::text[], %s::bigint[], %s::bigint[], %s::bigint[], %s::bigint[])
     ON CONFLICT (key, window_start) DO UPDATE SET n = excluded.n, total = excluded.total, top = excluded.top"""
 
@@ -38,6 +41,13 @@ class Job(NamedTuple):
         return self.shape in LIVE_PARTITIONS
 
     @property
+    def create_table(self) -> str:
+        """The statement that creates the result table for all engines except flocktime."""
+        if self.shape in TOTAL_SHAPES:
+            return CREATE_TOTALS
+        return CREATE_SESSIONS if self.is_live else CREATE_TABLE
+
+    @property
     def url(self) -> str:
         """The address of the database."""
         return f"postgresql://postgres@/{self.name}?host={self.host}"
@@ -55,6 +65,8 @@ def collect(job: Job) -> None:
     sys.stdout = sys.stderr  # Nobody reads the pipe from now on.
     if job.is_live:
         engine.run_live(job)
+    elif job.shape in TOTAL_SHAPES:
+        engine.run_totals(job)
     else:
         engine.run(job)
 

@@ -1,15 +1,16 @@
-"""The job on Bytewax: one hand-written fold, with snapshots in SQLite."""
+"""The jobs on Bytewax, with hand-written folds, and snapshots in SQLite."""
 
 from __future__ import annotations
 
 import json
+import signal
 from datetime import UTC, datetime, timedelta
 from functools import partial
 from pathlib import Path
 
 import bytewax.operators as op
 import psycopg
-from benches.comparison.kafka_to_postgres.job import UPSERT, Job
+from benches.comparison.kafka_to_postgres.job import UPSERT, UPSERT_TOTALS, Job
 from benches.comparison.kafka_to_postgres.workload import DELAY_MS, SHAPES, WINDOW_MS, Event, Shape
 from bytewax.connectors.kafka import KafkaSource, KafkaSourceMessage
 from bytewax.dataflow import Dataflow
@@ -35,7 +36,22 @@ def run(job: Job) -> None:
     clock = EventClock(_moment, timedelta(milliseconds=DELAY_MS), now_getter=lambda: ZERO, to_system_utc=lambda _: None)
     windower = TumblingWindower(timedelta(milliseconds=WINDOW_MS), ZERO)
     windows = fold_window("fold", events, clock, windower, lambda: (0, 0, 0), _add, _merge, ordered=False)
-    op.output("output", windows.down, _Sink(job.url))
+    op.output("output", windows.down, _Sink(_Writer(job.url)))
+    _run_with_snapshots(flow, job)
+
+
+def run_totals(job: Job) -> None:
+    """Store each running total. The input ends with the backlog, so that Bytewax takes a snapshot of the final states."""
+    flow = Dataflow("totals")
+    messages = op.input("input", flow, KafkaSource([job.broker], [job.topic], tail=False))
+    totals = op.stateful_map("add", op.flat_map_batch("decode", messages, _decode_values), _add_to_total)
+    writer = _TotalsWriter(job.url)
+    op.output("output", totals, _Sink(writer))
+    _run_with_snapshots(flow, job)
+    signal.pause()  # The trial reads the CPU time of this process, and of the writer's backend.
+
+
+def _run_with_snapshots(flow: Dataflow, job: Job) -> None:
     folder = Path(job.state_folder)
     if not any(folder.iterdir()):
         init_db_dir(folder, 1)
@@ -53,6 +69,18 @@ def _decode(shape: Shape, messages: list[KafkaSourceMessage]) -> list[tuple[str,
         else:
             events.append((event["device"], event))
     return events
+
+
+def _decode_values(messages: list[KafkaSourceMessage]) -> list[tuple[str, tuple[int, int]]]:
+    """Return the offset and the value of each reading, keyed by its device."""
+    readings = [(message.offset, json.loads(message.value)) for message in messages]
+    return [(reading["device"], (offset, reading["value"])) for offset, reading in readings]
+
+
+def _add_to_total(total: int | None, reading: tuple[int, int]) -> tuple[int, tuple[int, int]]:
+    offset, value = reading
+    total = (total or 0) + value
+    return total, (offset, total)
 
 
 def _moment(event: Event) -> datetime:
@@ -83,11 +111,20 @@ class _Writer(StatelessSinkPartition):
             self._database.execute(UPSERT, [list(column) for column in zip(*rows, strict=True)])
 
 
-class _Sink(DynamicSink):
-    """A sink for PostgreSQL, which the package does not include."""
+class _TotalsWriter(_Writer):
+    """Stores each batch of running totals with one statement."""
 
-    def __init__(self, url: str) -> None:
-        self._url = url
+    def write_batch(self, items: list[tuple[str, tuple[int, int]]]) -> None:
+        rows = [(key, offset, total) for key, (offset, total) in items]
+        if rows:
+            self._database.execute(UPSERT_TOTALS, [list(column) for column in zip(*rows, strict=True)])
+
+
+class _Sink(DynamicSink):
+    """A sink for PostgreSQL and one worker. The package does not include such a sink."""
+
+    def __init__(self, writer: _Writer) -> None:
+        self._writer = writer
 
     def build(self, _step_id: str, _worker_index: int, _worker_count: int) -> _Writer:
-        return _Writer(self._url)
+        return self._writer

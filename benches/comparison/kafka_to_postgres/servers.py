@@ -10,7 +10,7 @@ from tempfile import TemporaryDirectory
 from uuid import uuid4
 
 import psycopg
-from benches.comparison.kafka_to_postgres.job import CREATE_SESSIONS, CREATE_TABLE, Job
+from benches.comparison.kafka_to_postgres.job import Job
 from benches.comparison.kafka_to_postgres.workload import Event, Shape
 from confluent_kafka import Producer, TopicPartition
 from confluent_kafka.admin import AdminClient, OffsetSpec
@@ -67,7 +67,7 @@ class Servers:
             admin.execute(f"CREATE DATABASE {name}")
             with psycopg.connect(job.url, autocommit=True) as database:
                 if engine != "flocktime":
-                    database.execute(CREATE_SESSIONS if job.is_live else CREATE_TABLE)
+                    database.execute(job.create_table)
                 yield job, database
             admin.execute(f"DROP DATABASE {name} WITH (FORCE)")  # Otherwise autovacuum would disturb a later trial.
 

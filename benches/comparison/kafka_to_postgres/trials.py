@@ -7,6 +7,7 @@ import sys
 import time
 from collections.abc import Iterator
 from contextlib import contextmanager
+from functools import cached_property
 from pathlib import Path
 from typing import NamedTuple
 
@@ -15,6 +16,7 @@ from benches.comparison.kafka_to_postgres.servers import Servers
 from benches.comparison.kafka_to_postgres.workload import (
     PER_SECOND,
     SHAPES,
+    TOTAL_SHAPES,
     WINDOW_MS,
     Rows,
     expected_rows,
@@ -56,28 +58,38 @@ class Backlog:
     """A filled topic, which each trial reads from its start."""
 
     def __init__(self, servers: Servers, shape_name: str, messages: int) -> None:
-        shape = SHAPES[shape_name]
-        readings = make_readings(shape, messages, _an_hour_ago_ms())
-        self.expected = expected_rows(readings)
+        shape = (SHAPES | TOTAL_SHAPES)[shape_name]
+        self._readings = readings = make_readings(shape, messages, _an_hour_ago_ms())
         self._servers = servers
         self._shape_name = shape_name
         self._messages = messages
         self._topic = servers.create_topic(shape.partitions)
         servers.send(self._topic, shape, readings + make_markers(shape, readings[-1]["at"] + CLOSING_MS))
 
+    @cached_property
+    def expected(self) -> Rows:
+        """The results that every engine must store."""
+        return expected_rows(self._readings)
+
     def cost(self, engine: str) -> Cost:
         """Run a new collector until it has stored all rows."""
         with self._servers.new_job(engine, self._shape_name, self._topic) as (job, database):
             with collecting(job) as collector:
                 imports_s = collector.answer(LIMIT_S)["imports_s"]
-                _await_rows(collector, database, self.expected)
+                self._await_results(collector, database)
                 collector_s = cpu_seconds(collector.pid) - imports_s
                 postgres_ns = sum(cpu_ns(pid) for [pid] in database.execute(BACKENDS))
                 peak = peak_mib(collector.pid)
-            _check_rows(engine, database, self.expected)
+            self._check_results(engine, database)
             until(lambda: not database.execute(BACKENDS).fetchall())  # A backend flushes its statistics when it ends.
             [[rows_written]] = database.execute(ROWS_WRITTEN)
         return Cost(collector_s * 1e6 / self._messages, postgres_ns / 1e3 / self._messages, peak, rows_written)
+
+    def _await_results(self, collector: ChildProcess, database: Connection) -> None:
+        _await_rows(collector, database, self.expected)
+
+    def _check_results(self, engine: str, database: Connection) -> None:
+        _check_rows(engine, database, self.expected)
 
 
 def restart_seconds(servers: Servers, shape_name: str, engine: str) -> float:

@@ -18,6 +18,8 @@ GAP_MS = 5000
 Event = dict[str, Any]
 #: The count, sum and maximum, by key and window start.
 Rows = dict[tuple[str, int], tuple[int, int, int]]
+#: The total after each reading, by device.
+Totals = dict[str, list[int]]
 
 
 class Shape(NamedTuple):
@@ -41,6 +43,8 @@ SHAPES = {
     "keys": Shape(100_000, 40),
     "partitions": Shape(100_000, 400),
 }
+#: In these shapes, the job is a running total for each device.
+TOTAL_SHAPES = {"totals": Shape(1000, 4), "many_totals": Shape(100_000, 40)}
 
 
 def make_readings(shape: Shape, count: int, first_ms: int) -> list[Event]:
@@ -75,3 +79,13 @@ def expected_rows(readings: list[Event]) -> Rows:
         n, total, top = rows.get(place, (0, 0, 0))
         rows[place] = n + 1, total + value, max(top, value)
     return rows
+
+
+def expected_totals(readings: list[Event]) -> Totals:
+    """Add up the values of each device."""
+    totals: Totals = {}
+    for reading in readings:
+        earlier = totals.setdefault(reading["device"], [])
+        previous = earlier[-1] if earlier else 0
+        earlier.append(previous + reading["value"])
+    return totals
