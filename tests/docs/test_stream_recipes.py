@@ -1,4 +1,4 @@
-"""The recipes of ``docs/guide/stream-recipes.md``. ``tests/kafka/test_document.py`` tests the recipe that needs a broker."""
+"""The recipes of ``docs/guide/stream-recipes.md``."""
 
 # pytest: slow
 

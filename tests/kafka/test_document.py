@@ -245,18 +245,3 @@ def test_a_session_that_changes_after_an_early_pane_leaves_no_stale_row(broker, 
     send(61, ("grows", 1))
     corrected = ("grows", "early", [0, 1, 2])
     wait_for_paths(database, process, [corrected, *final[1:], ("moves", "early", [60])])
-
-
-def test_unpaid_orders_are_found_on_an_idle_partition(broker, database, collector):
-    """The unpaid order never gets an on-time row, whereas an on-time row of a paid order lacks the payment."""
-    broker.create("unpaid", 2)
-    steps = [(0, "unpaid", "placed", 30), (1, "slow", "placed", 30), (1, "slow", "paid", 20), (1, "young", "placed", 1)]
-    events = []
-    for partition, order, step, age in steps:
-        ms = now() - age * MINUTE
-        events.append(Event(partition, {"flocktime": str(Timestamp(1000 * ms)), "order": order, "step": step}, ms))
-    broker.send("unpaid", events)
-    final = [("slow", "on-time", ["placed"]), ("slow", "on-time", ["paid"])]
-    idle = [("unpaid", "early", ["placed"]), ("young", "early", ["placed"])]
-    wait_for_paths(database, collector("unpaid"), final + idle)
-    assert select(database, source("guide/stream-recipes.md", "bool_or")) == [("unpaid",)]

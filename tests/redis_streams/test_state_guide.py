@@ -214,11 +214,12 @@ def test_saved_states_get_the_new_field(client, database, follow, monkeypatch):
 def test_a_delayed_event_does_not_reopen_a_paid_order():
     """The paid order also leaves room for the next order."""
     stream = fs.Stream(time="at", arrival="arrived", unit="s", max_delay=2)
-    unpaid = pages.recipe(GUIDE, "def until_paid(", stream=stream)["unpaid"]
+    recipe = pages.recipe(GUIDE, "def watch_order(", fs=fs)
+    unpaid = stream.scan(recipe["watch_order"], by="order", expire=3600, on_timer=recipe["report_unpaid"])
     steps = [(0, 0, 7, "placed"), (10, 10, 7, "paid"), (5, 3000, 7, "placed"), (3010, 3010, 8, "placed")]
     events = [
         {"at": at, "arrived": arrived, "order": order, "step": step, "cents": 5} for at, arrived, order, step in steps
     ]
     asides = []
-    assert [pane.value["outputs"] for pane in unpaid.run(events, aside=asides.append, max_open=1)] == [[{"paid": 5}]]
+    assert [pane.key for pane in unpaid.run(events, aside=asides.append, max_open=1)] == [8]
     assert [(aside.reason, aside.record["at"]) for aside in asides] == [("late", 5)]
