@@ -329,8 +329,8 @@ def test_wrong_arguments_are_refused_at_once(arguments, message):
     [
         (lambda query: query.sql(), "OVER"),
         (lambda query: query.flink_sql(), "on Redis"),
-        (lambda query: kafka.results(query, {"group.id": "totals"}, "sales"), "on Redis"),
-        (lambda query: kafka.Partition(query, json.loads), "on Redis"),
+        (lambda query: kafka.results(query, {"group.id": "totals"}, "sales"), "max_delay"),
+        (lambda query: kafka.Partition(query, json.loads), "Table.follow"),
     ],
 )
 def test_sources_without_states_name_an_alternative(start, alternative):

@@ -116,9 +116,10 @@ class Kept:
         self._offset = -1
         self._repeats = Counter[str]()
 
-    def add_entry(self, aside: Aside, entry_id: str | None, identity: str) -> None:
-        """Add an aside from Redis. ``identity`` is a text that distinguishes its event from all others."""
+    def add_entry(self, aside: Aside, entry_id: str | None, identity: str, partition: int | None = 0) -> None:
+        """Add an aside from Redis or a scan. ``identity`` is a text that distinguishes its event from all others."""
         self._add(aside, entry_id, record_json(aside.record), identity)
+        self._rows[-1]["partition"] = partition
 
     def add_message(self, aside: Aside, offset: int) -> None:
         """Add an aside from Kafka. The record is a part of its identity, because a recreated topic reuses offsets."""

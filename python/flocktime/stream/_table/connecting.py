@@ -35,7 +35,7 @@ def check_name(name: str) -> None:
         raise ValueError(
             f"name must be 1 to 50 lowercase letters, digits and underscores, without a leading digit, got {shown(name)}"
         )
-    if name in ("flocktime_progress", "flocktime_checkpoints", "flocktime_asides"):
+    if name in ("flocktime_progress", "flocktime_checkpoints", "flocktime_asides", "flocktime_states"):
         raise ValueError(f"follow needs the table {name} for itself: choose another name")
 
 

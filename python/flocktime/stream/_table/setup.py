@@ -2,17 +2,38 @@
 
 from __future__ import annotations
 
+from collections.abc import Sequence
 from typing import Final, NamedTuple
 
 from flocktime._process.log import logger
-from flocktime.stream._table import asides
+from flocktime.stream._table import asides, states
 from flocktime.stream._table import progress_statements as bookkeeping
+from flocktime.stream._table.statements import Statement
 from flocktime.stream._table.store import FIRST_WRITE, Store
 
-_NEEDS_ASIDES: Final = (
-    "follow stores rejected events in flocktime_asides, and needs SELECT, INSERT and DELETE on that table. "
-    "To handle those events yourself instead, pass aside= to results"
-)
+
+class _Optional(NamedTuple):
+    """A table that only some collectors need."""
+
+    create: str
+    probes: Sequence[Statement]
+    #: The note for an error of those statements.
+    advice: str
+
+
+_OPTIONAL: Final = {
+    asides.TABLE: _Optional(
+        asides.CREATE,
+        asides.PROBES,
+        "follow stores rejected events in flocktime_asides, and needs SELECT, INSERT and DELETE on that table. "
+        "To handle those events yourself instead, pass aside= to results",
+    ),
+    states.TABLE: _Optional(
+        states.CREATE,
+        states.PROBES,
+        "a scan on Kafka stores its states in flocktime_states, and needs SELECT, INSERT, UPDATE and DELETE on that table",
+    ),
+}
 
 
 class Setup(NamedTuple):
@@ -25,31 +46,37 @@ class Setup(NamedTuple):
     readers: list[str]
 
 
-def set_up(store: Store, partitions: list[int], *, has_numbers: bool, keeps_asides: bool) -> Setup:
+def set_up(store: Store, partitions: list[int], *, has_numbers: bool, keeps_asides: bool, keeps_states: bool) -> Setup:
     """Begin a transaction that locks these partitions, check the result table, and create all missing tables."""
     database = store.database
     columns = store.columns(*database.begin(FIRST_WRITE, *partitions), *database.LOCK_SHARED_TABLES)
     has_rows = bool(columns) and store.prepare(columns, has_numbers=has_numbers)
     needed = {name: bookkeeping.CREATE.format(name, own) for name, own in bookkeeping.TABLES.items()}
-    if keeps_asides:
-        needed[asides.TABLE] = asides.CREATE
+    optional = _optional(keeps_asides, keeps_states)
+    needed |= {name: table.create for name, table in optional.items()}
     found = database.execute([*database.enter_schema(), (database.SELECT_TABLES, {})])
     missing = [name for name in needed if (name,) not in found]
     definitions = [needed[name].format(date=database.DATE_TYPE) for name in missing]
     if not columns:
         definitions.insert(0, store.definition(has_numbers=has_numbers))
+    new = [name for name in optional if name in missing]
     try:
         store.create(*definitions)
     except Exception as error:
-        if asides.TABLE in missing:
-            error.add_note(_NEEDS_ASIDES)
+        for name in new:
+            error.add_note(optional[name].advice)
         raise
-    if asides.TABLE in missing:
-        database.execute(database.COPY_GRANTS)
+    for name in new:
+        database.execute(database.copy_grants(name))
     readers = []
-    if asides.TABLE in missing or "flocktime_checkpoints" in missing:
+    if new or "flocktime_checkpoints" in missing:
         readers = [role for (role,) in database.execute(database.SELECT_READERS)]
     return Setup(not columns, has_rows, readers)
+
+
+def _optional(keeps_asides: bool, keeps_states: bool) -> dict[str, _Optional]:
+    is_needed = {asides.TABLE: keeps_asides, states.TABLE: keeps_states}
+    return {name: table for name, table in _OPTIONAL.items() if is_needed[name]}
 
 
 def warn_of_readers(readers: list[str]) -> None:
@@ -62,20 +89,22 @@ def warn_of_readers(readers: list[str]) -> None:
         )
 
 
-def check_role(store: Store, *, has_numbers: bool) -> None:
-    """Raise if a claim, or storing an aside, would fail. The check changes nothing.
+def check_role(store: Store, *, has_numbers: bool, keeps_asides: bool = True, keeps_states: bool = False) -> None:
+    """Raise if a claim, or storing an aside or a state, would fail. The check changes nothing.
 
     Call this before the collector stands by or joins its group, so that the collector which it should replace keeps running.
     """
     database = store.database
 
     def rehearse() -> None:
-        set_up(store, [], has_numbers=has_numbers, keeps_asides=True)
-        try:
-            database.execute([*asides.PROBES, ("ROLLBACK", {})])
-        except Exception as error:
-            error.add_note(_NEEDS_ASIDES)
-            raise
+        set_up(store, [], has_numbers=has_numbers, keeps_asides=keeps_asides, keeps_states=keeps_states)
+        for table in _optional(keeps_asides, keeps_states).values():
+            try:
+                database.execute(table.probes)
+            except Exception as error:
+                error.add_note(table.advice)
+                raise
+        database.execute([("ROLLBACK", {})])
 
     try:
         store.perform(rehearse)

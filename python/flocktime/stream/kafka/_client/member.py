@@ -131,6 +131,18 @@ class Member:
         """Subscribe to the topic."""
         self._consumer.subscribe([self._topic.name], on_assign=self._assign, on_revoke=self._revoke)
 
+    def read_from(self, offsets: dict[int, int]) -> None:
+        """Also read these partitions from these offsets, without joining the group."""
+        self._consumer.incremental_assign([TopicPartition(self._topic.name, *each) for each in offsets.items()])
+
+    def pause(self, numbers: set[int]) -> None:
+        if numbers:
+            self._consumer.pause([TopicPartition(self._topic.name, number) for number in numbers])
+
+    def resume(self, numbers: set[int]) -> None:
+        if numbers:
+            self._consumer.resume([TopicPartition(self._topic.name, number) for number in numbers])
+
     def force_rebalance(self) -> None:
         """Force a rebalance by leaving the group and joining it again.
 

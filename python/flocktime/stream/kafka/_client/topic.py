@@ -146,6 +146,14 @@ class Topic:
         """
         self._described(self.patiently(lambda: self._result(self._ask_description())))
 
+    def try_to_describe(self) -> bool:
+        """Do the same as ``describe``, but return false instead of repeating a failed request."""
+        try:
+            self._described(self._result(self._ask_description()))
+        except KafkaException:
+            return False
+        return True
+
     def check_in_background(self) -> None:
         """Do the same as ``describe`` once a second, but without waiting for the answer."""
         self._abandon_overdue_request()

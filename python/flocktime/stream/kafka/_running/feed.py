@@ -66,7 +66,7 @@ class MessageFeed:
         self.skipped = 0
         self.unusable_match: Aside | None = None
         self.has_ignored_field = False
-        self.engine = Engine(self._with_kafka_times(query), MAX_OPEN, stamped=False)
+        self.engine = self._new_engine(query)
         self.timing = Timing(query, self.engine)
 
     @property
@@ -78,10 +78,11 @@ class MessageFeed:
         """Whether a record has reached a window."""
         return self.engine.report().counted > 0
 
-    def steps(self, messages: Iterable[Any], marks: Marks) -> Iterator[None]:
+    def steps(self, messages: Iterable[Any], marks: Marks | None) -> Iterator[None]:
         """Add the messages to the engine, and yield whenever the engine may have outcomes (panes or asides).
 
-        At each yield, all waiting outcomes were caused by the message in ``self.message``.
+        At each yield, all waiting outcomes were caused by the message in ``self.message``. Without ``marks``, the messages
+        do not advance the log clock.
         """
         records = self._records(messages, marks)
         self._has_more = True
@@ -122,7 +123,7 @@ class MessageFeed:
             error.add_note(f"at offset {offset}. If that message is bad, raise a ValueError")
             raise error
 
-    def _records(self, messages: Iterable[Any], marks: Marks) -> Iterator[Any]:
+    def _records(self, messages: Iterable[Any], marks: Marks | None) -> Iterator[Any]:
         """Yield the records of the messages.
 
         If a message has no record, but causes an aside or makes windows due, yield ``_PAUSE`` instead.
@@ -132,13 +133,14 @@ class MessageFeed:
         limits = self._limits
         for message in messages:
             self.message = message
-            ms = message.timestamp()[1]
-            if ms > self.clock and not (limits and limits.exclude(message)):
-                if ms >= marks.next_ms:
-                    self.check_timestamp(message)
-                    marks.add(ms, message.offset(), self.clock)
-                self.clock = ms
-                self.clock_message = message
+            if marks is not None:
+                ms = message.timestamp()[1]
+                if ms > self.clock and not (limits and limits.exclude(message)):
+                    if ms >= marks.next_ms:
+                        self.check_timestamp(message)
+                        marks.add(ms, message.offset(), self.clock)
+                    self.clock = ms
+                    self.clock_message = message
             try:
                 if split is None:
                     record = decode(message.value())
@@ -180,15 +182,15 @@ class MessageFeed:
     def _are_windows_due(self) -> bool:
         return bool(self.timing.ticks(self.clock) >= self.engine.windows.due)
 
-    def _with_kafka_times(self, query: Query) -> Query:
-        """Return a copy of the query that uses the log clock as each record's arrival time.
+    def _new_engine(self, query: Query) -> Engine:
+        """Return an engine that uses the log clock as each record's arrival time.
 
-        If the query has no event time, the copy uses the message's timestamp.
+        If the query has no event time, the engine uses the message's timestamp.
         """
         stream = query.windowed.stream
         arrival = self._clock_in_ms if stream.unit == "ms" else self._clock_as_moment
         stream = replace(stream, time=stream.time or self._message_time, arrival=arrival)
-        return replace(query, windowed=replace(query.windowed, stream=stream))
+        return Engine(replace(query, windowed=replace(query.windowed, stream=stream)), MAX_OPEN, stamped=False)
 
     def _clock_in_ms(self, _record: Any) -> int:
         return self.clock

@@ -50,8 +50,7 @@ class PartitionRun:
     ) -> None:
         if isinstance(query, ScanDefinition):
             raise ValueError(
-                "a scan cannot run on Kafka, because Kafka stores only offsets, from which a restart cannot rebuild the states. "
-                "Run the scan on Redis, or store the results of a window query, and add them up in SQL"
+                "a scan keeps its states in a database, which Partition lacks: pass results(...) to Table.follow"
             )
         self.number = number
         self.position = start.offset

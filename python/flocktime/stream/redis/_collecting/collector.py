@@ -19,6 +19,7 @@ from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.asides import check_aside, or_default
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._saving.format import InvalidState
+from flocktime.stream._saving.gaps import refuse_gap
 from flocktime.stream._saving.runs import note_lost_states
 from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream._stopping import Flag, Stopped
@@ -31,7 +32,7 @@ from flocktime.stream.redis._collecting.checkpoints import Checkpoints, StreamPo
 from flocktime.stream.redis._collecting.following import TableSink
 from flocktime.stream.redis._collecting.lease import Displaced, Lease
 from flocktime.stream.redis._collecting.resent import Repeats, relabel_late
-from flocktime.stream.redis._collecting.scan_gaps import refuse_gap, trimmed_until_ms
+from flocktime.stream.redis._collecting.scan_gaps import trimmed_until_ms
 from flocktime.stream.redis._collecting.sink import CallerSink, Sink
 from flocktime.stream.redis._collecting.steps import Steps, awaited
 from flocktime.stream.redis._entries import Batch, Decoder, Entry, Origins, RecordsDeleted, is_resent, ms_of
@@ -247,7 +248,7 @@ class Collector:
             reached.position = batch.deleted
             if batch.deleted and isinstance(self._engine.query, ScanDefinition):
                 cause = f"{self._lease.key} has no checkpoint with states, and {self._lease.stream!r} was trimmed"
-                refuse_gap(self._engine, trimmed_until_ms(batch), cause)
+                refuse_gap(self._engine, trimmed_until_ms(batch), RecordsDeleted, cause)
             elif batch.deleted:
                 self._omit_windows_until(trimmed_until_ms(batch))
                 # Make sure that ``partial_until`` is saved, even if no entry follows. Otherwise a restart would compute a later

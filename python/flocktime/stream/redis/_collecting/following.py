@@ -15,7 +15,7 @@ from flocktime.stream._engine.asides import log_some
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._saving.damage import Damage, checked_field, is_number
-from flocktime.stream._stopping import Stopped
+from flocktime.stream._stopping import LEASE_S, Stopped
 from flocktime.stream._table.aside_cells import described, record_json
 from flocktime.stream._table.asides import ADVICE
 from flocktime.stream._table.outline import Outline
@@ -37,7 +37,7 @@ from flocktime.stream.redis._collecting.checkpoints import (
 )
 from flocktime.stream.redis._collecting.choice import Choice, Facts, choose
 from flocktime.stream.redis._collecting.database_states import ACCEPTED, database_offer, forget_loss, position_in_stream
-from flocktime.stream.redis._collecting.lease import LEASE_S, Lease
+from flocktime.stream.redis._collecting.lease import Lease
 from flocktime.stream.redis._collecting.renewal import Renewal
 from flocktime.stream.redis._collecting.scan_gaps import check_losses
 from flocktime.stream.redis._collecting.sink import EntryOf

@@ -11,7 +11,7 @@ from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import is_due, logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._saving.damage import DamagedState
-from flocktime.stream._stopping import Flag, Stopped
+from flocktime.stream._stopping import LEASE_S, Flag, Stopped
 from flocktime.stream.redis import _scripts as scripts
 from flocktime.stream.redis._client import (
     RETRY_S,
@@ -26,7 +26,6 @@ from flocktime.stream.redis._collecting.steps import Steps, awaited
 if TYPE_CHECKING:
     from flocktime.stream.redis._client import Client
 
-LEASE_S: Final = 15.0
 RENEW_EVERY_S: Final = 1.0
 #: If a smaller checkpoint times out, the cause is an outage rather than the checkpoint's size.
 LARGE_BYTES: Final = 100_000

@@ -7,14 +7,12 @@ hash, because a restarted loop remembers nothing, and would otherwise continue w
 from __future__ import annotations
 
 import shlex
-from datetime import datetime
-from typing import cast
 
 from flocktime._backend import Timestamp
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._saving.damage import DamagedState
-from flocktime.stream._scan.scanned import Scanned
+from flocktime.stream._saving.gaps import refuse_gap
 from flocktime.stream.redis import _scripts as scripts
 from flocktime.stream.redis._collecting.checkpoints import LATEST_MS, StreamPosition
 from flocktime.stream.redis._collecting.lease import Lease
@@ -84,33 +82,12 @@ def _check_beginning(
             f"Redis has lost the checkpoint {lease.key}, with the state of every key{as_of}, and {lease.stream!r} "
             "no longer contains all the entries for those states. Restore Redis from a backup if you can"
         )
-        refuse_gap(engine, until_ms, cause, offer)
+        refuse_gap(engine, until_ms, RecordsDeleted, cause, offer)
 
 
 def trimmed_until_ms(batch: Batch) -> int:
     """Return the latest arrival that a deleted entry can have had. ``batch`` is from the beginning of the stream."""
     return ms_of(batch.entries[0][0]) if batch.entries else batch.latest_ms
-
-
-def refuse_gap(engine: Engine, missing_until_ms: int, cause: str, offer: str = "") -> None:
-    """Raise ``RecordsDeleted`` if the scan needs records that arrived by this time."""
-    scanned = cast("Scanned", engine.windows)
-    scale, stream = engine.scale, engine.query.windowed.stream
-    latest = scale.read(Timestamp(1000 * missing_until_ms))
-    if stream.time is not None:
-        latest += scale.ticks(stream.max_lead)
-    if scanned.since is not None and scanned.since > latest:
-        return
-    second = scale.ticks(1)
-    since = scale.show((latest // second + 1) * second)
-    if isinstance(since, datetime):
-        since = since.isoformat()
-    if offer:
-        raise RecordsDeleted(f"{cause}. {offer}\nTo discard every state instead, pass since={since!r} to scan()")
-    raise RecordsDeleted(
-        f"{cause}. The scan's states would lack the missing records for ever. "
-        f"To begin each key with its initial state after those records, pass since={since!r} to scan()"
-    )
 
 
 def shown(ms: int) -> str:

@@ -1,0 +1,175 @@
+"""``Inbox``: the fetched messages of one partition, and what they reveal about its time. Times are in milliseconds."""
+
+from __future__ import annotations
+
+from bisect import bisect_left, bisect_right
+from collections import deque
+from typing import Any, Final, NamedTuple
+
+from flocktime.stream.kafka._client.member import Fetched
+
+#: The number of messages in a full ``Batch``.
+BATCH: Final = 1_000
+#: The approximate memory that a message needs apart from its value.
+_OVERHEAD_BYTES: Final = 300
+
+
+class Batch(NamedTuple):
+    """Consecutive messages, their timestamps in ascending order, and an estimate of their memory."""
+
+    messages: list[Any]
+    times: list[int]
+    size: int
+
+
+class Fingerprint(NamedTuple):
+    """Identifies a message. If the brokers lose it and reuse its offset, the new message has a greater leader epoch."""
+
+    offset: int
+    leader_epoch: int | None
+    ms: int
+
+    @classmethod
+    def of(cls, message: Any) -> Fingerprint:
+        return cls(message.offset(), message.leader_epoch(), message.timestamp()[1])
+
+
+class Confirmation(NamedTuple):
+    """The end offset of a partition, and the wall time and the monotonic time just before the brokers were asked for it."""
+
+    end: int
+    wall_ms: int
+    steady_ms: float
+
+
+class Outlook(NamedTuple):
+    """How far a partition's time has come.
+
+    Attributes:
+        floor: No message that remains to be taken is earlier, apart from those that are delayed anyway.
+        pace: The same, but it ignores a minority of messages whose timestamps lag.
+    """
+
+    floor: int
+    pace: int
+
+
+class LostMessages(Exception):
+    """The log of the partition ``args[0]`` no longer has the last message that the checkpoint includes."""
+
+
+class Inbox:
+    """The messages that were fetched, but not taken yet.
+
+    Attributes:
+        position: The offset of the next message to take.
+        last: The last message that was taken. After a restart, it is fetched again, to prove that the log still has it.
+        end: The greatest known end offset.
+        size: The approximate memory of the messages, in bytes.
+        heard_ms: The timestamp of the last message that was received, or 0.
+        passed: The latest confirmation whose messages have all been taken.
+    """
+
+    #: For the metrics, which show how many messages are replayed. A scan replays none.
+    ready = 0
+
+    def __init__(self, number: int, position: int, last: Fingerprint | None = None) -> None:
+        self.number = number
+        self.position = self.end = position
+        self.last = last
+        self.size = 0
+        self.heard_ms = 0 if last is None else last.ms
+        self.passed: Confirmation | None = None
+        self._goal: Confirmation | None = None
+        self._batches = deque[Batch]()
+        self._fetched = position
+        self._unverified = last
+
+    @property
+    def first_offset(self) -> int:
+        """The offset at which the client must begin to fetch."""
+        return self.position if self._unverified is None else self._unverified.offset
+
+    def receive(self, fetched: Fetched) -> int:
+        """Add messages, and return the greatest timestamp of their batches, or 0. Raises ``LostMessages``."""
+        messages = fetched.messages
+        newest_ms = 0
+        if self._unverified is not None:
+            if not messages or Fingerprint.of(messages[0]) != self._unverified:
+                raise LostMessages(self.number)
+            self._unverified = None
+            messages = messages[1:]
+        if messages:
+            self._fetched = messages[-1].offset() + 1
+            self.heard_ms = messages[-1].timestamp()[1]
+            if self._batches and len(self._batches[-1].messages) < BATCH:
+                incomplete = self._batches.pop()
+                self.size -= incomplete.size
+                messages = incomplete.messages + messages
+            for start in range(0, len(messages), BATCH):
+                newest_ms = max(newest_ms, self._append(messages[start : start + BATCH]))
+        self._fetched = max(self._fetched, fetched.end or 0)
+        self.end = max(self.end, self._fetched)
+        self._update()
+        return newest_ms
+
+    def confirm(self, confirmation: Confirmation) -> None:
+        """Replace only a goal that has been passed, because a busy partition might never reach a goal that keeps moving."""
+        self.end = max(self.end, confirmation.end)
+        if self._goal is None and self._unverified is None:
+            self._goal = confirmation
+            self._update()
+
+    def can_give(self, lookahead: int) -> bool:
+        """Whether the next batch may be taken: either ``lookahead`` bytes or all messages up to the goal have been fetched."""
+        return bool(self._batches) and (self.size >= lookahead or self._fetched_goal() is not None)
+
+    def take(self) -> Batch:
+        batch = self._batches.popleft()
+        self.size -= batch.size
+        self.last = Fingerprint.of(batch.messages[-1])
+        self._update()
+        return batch
+
+    def outlook(self, plausible: range, lookahead: int, delay_ms: int, skew_ms: float) -> Outlook:
+        """Estimate the partition's time from the ``plausible`` timestamps. ``skew_ms`` is that of ``Merge``."""
+
+        def time_of(confirmation: Confirmation) -> int:
+            return int(min(confirmation.wall_ms, confirmation.steady_ms + skew_ms))
+
+        known = 0 if self.passed is None else time_of(self.passed)
+        floors, paces = [], []
+        if self.size < lookahead:
+            goal = self._fetched_goal()
+            if goal is None:
+                return Outlook(known, known)
+            floors, paces = [time_of(goal)], [time_of(goal)]
+        for _, times, _ in self._batches:
+            first, after = bisect_left(times, plausible.start), bisect_right(times, plausible.stop)
+            if first < after:
+                floors.append(times[first])
+                paces.append(times[(first + after - 1) // 2])
+        next_ms = self._batches[0].messages[0].timestamp()[1]
+        # If the next timestamp is from the future, its record's time is unknown, so the clock must wait for that message.
+        if not paces or next_ms > min(paces) + delay_ms:
+            return Outlook(max(known, 1), known)  # No message can be taken while the clock is 0.
+        return Outlook(max(known, min(floors)), max(known, min(next_ms, *paces)))
+
+    def _append(self, messages: list[Any]) -> int:
+        """Return the greatest timestamp."""
+        times: list[int] = sorted([message.timestamp()[1] for message in messages])
+        # One sample is enough, because the size only limits the memory.
+        size = len(messages) * (_OVERHEAD_BYTES + len(messages[0].value() or b""))
+        self._batches.append(Batch(messages, times, size))
+        self.size += size
+        return times[-1]
+
+    def _fetched_goal(self) -> Confirmation | None:
+        return self._goal if self._goal is not None and self._fetched >= self._goal.end else None
+
+    def _update(self) -> None:
+        # This also passes the offsets that have no message, such as the markers of transactions.
+        self.position = self._batches[0].messages[0].offset() if self._batches else self._fetched
+        if self._goal is not None and self.position >= self._goal.end:
+            self.passed = self._goal
+            self._goal = None
