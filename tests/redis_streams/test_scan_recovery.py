@@ -195,6 +195,21 @@ def test_a_resent_event_in_the_databases_states_is_not_stepped_again(
     assert (outputs_in(database), asides) == ([1, 3, 7, 15], [("resent", 2), ("resent", 4)])
 
 
+def test_a_resent_event_is_stepped_although_a_waiting_event_has_since_overtaken_it(client, follow, accept, database):
+    """The sale of 4 cents is from a clock that is ahead, and waits in the checkpoint. That checkpoint lacks the 8 cents."""
+    query = totals(max_delay=5, any_order=True)
+    sell(client, 0, 1)
+    sell(client, 20.5, 4, arrival=20)
+    follow(query=query)
+    client.flushall()
+    accept(query)
+    sell(client, 20.2, 8, arrival=30, is_resent=True)
+    sell(client, 20.5, 4, arrival=30, is_resent=True)
+    sell(client, 60, 0)
+    follow(query=query)
+    assert (outputs_in(database), asides_in(database)) == ([1, 5, 13], [("resent", 4)])
+
+
 @pytest.mark.parametrize(("has_time", "second"), [(True, 12), (False, 4000)])
 def test_a_resent_event_that_is_too_new_for_the_databases_states_is_stepped(
     client, follow, accept, database, has_time, second

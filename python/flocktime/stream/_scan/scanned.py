@@ -39,14 +39,12 @@ class Scanned(Panes):
     Attributes:
         open: The number of keys that have a state or a waiting record.
         since: Records before this time are ignored. It is in ticks of epoch 0, or ``None``.
-        is_repeat: A source sets this flag while it adds a record that the states may already include.
     """
 
     def __init__(self, scan: ScanDefinition, scale: Microseconds | Numbers, max_open: int, *, is_batch: bool) -> None:
         super().__init__(scan.windowed, scale, Folding(()), max_open)
         self.step = scale.ticks(scan.every)
         self.since = None if scan.since is None else scale.moved(scale.read(scan.since), 0)
-        self.is_repeat = False
         self.failures = Failures()
         self._is_batch = is_batch
         self._stepper = Stepper(scan, scale, is_batch=is_batch)
@@ -128,7 +126,7 @@ class Scanned(Panes):
         if self.closings.is_beyond_horizon(own, clock):
             return True
         time, stamp = entry[:2]
-        if self._states.has_passed(key, time, stamp, is_repeat=self.is_repeat):
+        if self._states.has_passed(key, time, stamp):
             return True
         return self._states.needs_dropped_state(key, time, clock - self.closings.state_reach)
 
@@ -339,6 +337,10 @@ class Scanned(Panes):
             new_tuple(Pane, (key, *self._bounds(number), {"outputs": own}, "on-time", 0, ()))
             for number, own in by_window.items()
         ]
+
+    def latest_records(self) -> dict[Any, tuple[Any, int]]:
+        """Return the time and the timestamp up to which each known key has been stepped."""
+        return {key: carried[:2] for key, carried in (self._states.retired | self._states.live).items()}
 
     def track_changes(self) -> None:
         """Omit the states from saved runs, because the caller stores the result of ``take_changes`` instead."""

@@ -39,18 +39,16 @@ class States:
     def has_finished(self, carried: Carried) -> bool:
         return carried[2] is None and carried[3] is None and self._stepper.initial is None
 
-    def has_passed(self, key: Any, time: Any, stamp: int, *, is_repeat: bool) -> bool:
-        """Whether a delayed record is late for its key. With ``is_repeat``, the state may include the record already."""
+    def has_passed(self, key: Any, time: Any, stamp: int) -> bool:
+        """Whether a delayed record is late for its key."""
         carried = self.live.get(key) or self.retired.get(key)
         if carried is None or carried[1] == NEVER_STEPPED:
             return time < self._forgotten[0] and precedes(time, stamp, *self._forgotten)
         latest_time, latest_stamp, _, _, fired = carried
-        if fired is not None and not self._any_order and self._scale.moved(time, 0) <= self._scale.moved(fired, 0):
-            return True
-        if is_repeat:
-            return not precedes(latest_time, latest_stamp, time, stamp)
         if self._any_order:
             return False
+        if fired is not None and self._scale.moved(time, 0) <= self._scale.moved(fired, 0):
+            return True
         is_duplicate = stamp == latest_stamp != 0
         return is_duplicate or precedes(time, stamp, latest_time, latest_stamp)
 

@@ -318,7 +318,6 @@ class Collector:
             reached.clock = max(reached.clock, batch.now_ms)
         yield from self._keeping_lease(self._engine.tick_steps(_at(reached.clock)))
         if origins.has_resent:
-            self._mark_repeat(is_repeat=False)
             # A user's function that stores the late events must not lose any, so it sees "resent" only for a scan's repeats.
             are_all_doubtful = not self._has_aside and self._sink.may_include_lost_events()
             is_doubtful = is_resent if are_all_doubtful else self._repeats.is_possible
@@ -360,12 +359,10 @@ class Collector:
                 if decoder.where is not None and not decoder.where(record):
                     self._has_fitted = True
                     continue
-                if origins.has_resent:
-                    if self._must_withhold(entry, arrival, record):
-                        if all(is_wanted(record) for is_wanted in self._engine.query.windowed.stream._filters):
-                            self._put_aside(Aside(record, None, "resent"), entry, origins)
-                        continue
-                    self._mark_repeat(is_repeat=self._repeats.is_possible(entry))
+                if origins.has_resent and self._must_withhold(entry, arrival, record):
+                    if all(is_wanted(record) for is_wanted in self._engine.query.windowed.stream._filters):
+                        self._put_aside(Aside(record, None, "resent"), entry, origins)
+                    continue
             except Exception as error:
                 raise_interrupt(error)
                 self._put_aside(Aside(record, None, "bad", error=error), entry, origins)
@@ -378,13 +375,8 @@ class Collector:
         has_event_time = self._engine.query.windowed.stream.time is not None
         if isinstance(self._engine.windows, Scanned):
             repeats = self._repeats
-            return repeats.is_possible(entry) and (not has_event_time or repeats.is_waiting(arrival, record))
+            return repeats.is_possible(entry) and (not has_event_time or repeats.may_be_included(arrival, record))
         return is_resent(entry) and not has_event_time and self._sink.may_include_lost_events()
-
-    def _mark_repeat(self, *, is_repeat: bool) -> None:
-        """Tell a scan whether its states may include the record that it receives next."""
-        if isinstance(self._engine.windows, Scanned):
-            self._engine.windows.is_repeat = is_repeat
 
     def _put_aside(self, aside: Aside, entry: Entry, origins: Origins) -> None:
         self._engine.windows.outcomes.append(aside)

@@ -12,11 +12,13 @@ from __future__ import annotations
 
 from collections import deque
 from collections.abc import Callable
-from typing import Final
+from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._engine.engine import Engine
+from flocktime.stream._scan.entries import NEVER_STEPPED, precedes
+from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._collecting.checkpoints import StreamPosition
 from flocktime.stream.redis._entries import Entry, Origins, is_resent
@@ -35,15 +37,23 @@ class Repeats:
         stream = engine.query.windowed.stream
         self._lead_us = microseconds(stream.max_lead) if stream.time == "flocktime" else _MOST_SKEW_US
         #: The key, the time and the timestamp of each record of the database's checkpoint that had not been stepped yet.
-        self._waiting = set()
-        if reached.includes_lost_until:
-            self._waiting = {
-                (key, time, stamp)
-                for keys in engine.windows.slices.values()
-                for key, entries in keys.items()
-                for time, stamp, position, *_ in entries
-                if position < reached.includes_lost_records
-            }
+        self._waiting: set[tuple[Any, Any, int]] = set()
+        #: How far each key had been stepped. The current states would also blame a later record for a new event.
+        self._latest: dict[Any, tuple[Any, int]] = {}
+        scan = engine.windows
+        if not reached.includes_lost_until or not isinstance(scan, Scanned):
+            return
+        self._waiting = {
+            (key, time, stamp)
+            for keys in scan.slices.values()
+            for key, entries in keys.items()
+            for time, stamp, position, *_ in entries
+            if position < reached.includes_lost_records
+        }
+        # After the horizon, every possible repeat is late anyway.
+        age_us = 1000 * reached.clock - self._lost_until_us - self._lead_us
+        if age_us < microseconds(engine.scale.seconds(scan.closings.reach)):
+            self._latest = scan.latest_records()
 
     def is_possible(self, entry: Entry) -> bool:
         """Whether this entry is resent, and its original can have arrived before the database's checkpoint."""
@@ -56,11 +66,15 @@ class Repeats:
             return True
         return pushed_us - self._lead_us < self._lost_until_us + 1000  # An arrival is rounded down to a millisecond.
 
-    def is_waiting(self, arrival: Timestamp, record: object) -> bool:
-        """Whether this record's original was waiting for its window in that checkpoint. The scan itself does not check that."""
+    def may_be_included(self, arrival: Timestamp, record: object) -> bool:
+        """Whether this record's original was waiting in that checkpoint, or its key had been stepped at least as far."""
         try:
             time, _, key, stamp = self._engine.columns_of((arrival, record))
-            return (key, time, stamp.to_int() if stamp else 0) in self._waiting
+            number = stamp.to_int() if stamp else 0
+            if (key, time, number) in self._waiting:
+                return True
+            latest = self._latest.get(key)
+            return latest is not None and latest[1] != NEVER_STEPPED and not precedes(*latest, time, number)
         except Exception as error:  # The engine runs into the same error, and reports it.
             raise_interrupt(error)
             return False
