@@ -22,6 +22,7 @@ from flocktime.stream._saving.format import InvalidState
 from flocktime.stream._saving.gaps import refuse_gap
 from flocktime.stream._saving.runs import note_lost_states
 from flocktime.stream._scan.scanned import Scanned
+from flocktime.stream._scan.timers import Timed
 from flocktime.stream._stopping import Flag, Stopped
 from flocktime.stream._table.setup import check_role
 from flocktime.stream._table.store import CHANGED_QUERY, Store
@@ -30,6 +31,7 @@ from flocktime.stream._warnings import EndlessSessions, Warnings, orders_by_arri
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._collecting.checkpoints import Checkpoints, StreamPosition
 from flocktime.stream.redis._collecting.following import TableSink
+from flocktime.stream.redis._collecting.gaps import Gaps
 from flocktime.stream.redis._collecting.lease import Displaced, Lease
 from flocktime.stream.redis._collecting.resent import Repeats, relabel_late
 from flocktime.stream.redis._collecting.scan_gaps import trimmed_until_ms
@@ -61,6 +63,7 @@ class Collector:
         self._has_aside = aside is not None
         self._engine, self._reached = checkpoints.empty()
         self._repeats = Repeats(self._engine, self._reached)
+        self._gaps: Gaps | None = None
         self._new_sink: Callable[[], Sink] = partial(CallerSink, lease, checkpoints)
         self._has_table = False
         self._is_saved = True
@@ -142,6 +145,9 @@ class Collector:
         self._engine, self._reached = yield from self._sink.resume(self._engine)
         self._refuse_if_followed()
         self._repeats = Repeats(self._engine, self._reached)
+        if isinstance(self._engine.windows, Timed):
+            self._gaps = Gaps(self._lease, self._engine.windows, self._engine.scale)
+            yield from self._gaps.load(self._reached.clock)
         self._engine.windows.is_out_of_time = self._lease.is_renewal_due
         undelivered = len(self._engine.windows.outcomes)
         if not self._has_aside:
@@ -185,6 +191,8 @@ class Collector:
                     yield POLL_S
                 batch = Batch.from_reply((yield from self._lease.run_as_owner(READ, self._reached.cursor)))
                 self._check(batch)
+                if self._gaps is not None:
+                    yield from self._gaps.note_read(batch.now_ms)
                 self._sink.note_batch(batch)
                 yield from self._add(batch)
                 self._check_query(batch)
@@ -226,7 +234,15 @@ class Collector:
         # If every entry so far was bad, the query is probably wrong. Save no checkpoint, so that the corrected query reads
         # these entries again.
         windows = self._engine.windows
-        objection = windows.failures.objection() if isinstance(windows, Scanned) else None
+        objection = None
+        if isinstance(windows, Scanned):
+            undelivered = len(windows.outcomes)
+            windows.pack_all()
+            if (
+                len(windows.outcomes) > undelivered and not self._has_aside
+            ):  # A record has made a large state unpicklable.
+                self._sink.claim_asides(self._engine, lambda _: None)
+            objection = windows.failures.objection()
         if are_all_bad:
             objection = "all entries have been bad"
         if objection:

@@ -100,9 +100,10 @@ class CallerSink:
                 try:
                     refuse_if_bad(outcome._replace(position=None))  # That position is not the id of an entry.
                 except ValueError as error:
-                    error.add_note(
-                        "A new filter misses a record that already waits in the checkpoint: correct step instead"
-                    )
+                    if outcome.position is not None:
+                        error.add_note(
+                            "A new filter misses a record that already waits in the checkpoint: correct step instead"
+                        )
                     raise
 
     def take(self, outcome: Pane | Aside) -> Pane | None:
