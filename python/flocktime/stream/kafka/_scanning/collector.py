@@ -67,18 +67,18 @@ class Collector:
 
     def resume(self, checkpoint: StoredCheckpoint | None, loads: Loads, aside: Callable[[Any], object] | None) -> None:
         """Continue from a checkpoint, or refuse to. Nothing has been stored if this raises an exception."""
-        feed, topic = self._feed, self._topic
+        feed, topic, details = self._feed, self._topic, self._lease.progress.details
         self._loads = loads
         self._states = StoredStates(loads)
         self._has_checkpoint = checkpoint is not None
         topic.describe()
         if checkpoint is None:
             position = None
-            inboxes = resuming.first_inboxes(topic, feed, self._lease.progress.details, _now())
+            inboxes = resuming.first_inboxes(topic, feed, details, _now())
         else:
             with self._transactions.reading(0):
                 position = resuming.Position.parse(checkpoint.position)
-                inboxes = resuming.resumed_inboxes(self._group, position)
+                inboxes = resuming.resumed_inboxes(self._group, position, details, _now())
                 self._restore(position, checkpoint.state)
         self._outbox = Outbox(topic.name, feed, aside)
         database_ms = self._transactions.database_time_ms()
@@ -86,7 +86,7 @@ class Collector:
         reached_ms = 0 if position is None else position.reached_ms(now)
         self.merge = Merge(feed.clock, feed.timing.wait_ms, now, reached_ms=reached_ms, database_ms=database_ms)
         self._read(inboxes)
-        feed.scanned.is_out_of_time = self._lease.progress.is_due
+        feed.scanned.is_out_of_time = self._lease.is_due
         if feed.clock:
             self._tick(feed.clock)  # With a lower ``max_delay``, windows are due already.
 
@@ -159,6 +159,8 @@ class Collector:
     def _advance(self, stop: Flag) -> None:
         feed, merge = self._feed, self.merge
         merge.advance(_now())
+        details = self._lease.progress.details
+        details.gap_until_ms = details.gap_until_ms or merge.clock  # A new scan misses nothing after its first time.
         while feed.clock < merge.clock and not stop.is_set():
             remaining_ms = merge.clock - feed.clock
             stride_ms = max(_STRIDE_MS, remaining_ms // 64) if feed.clock else remaining_ms

@@ -120,6 +120,9 @@ class Inbox:
             self._goal = confirmation
             self._update()
 
+    def forget_confirmations(self) -> None:
+        self.passed = self._goal = None
+
     def can_give(self, lookahead: int) -> bool:
         """Whether the next batch may be taken: either ``lookahead`` bytes or all messages up to the goal have been fetched."""
         return bool(self._batches) and (self.size >= lookahead or self._fetched_goal() is not None)

@@ -71,8 +71,11 @@ class Lease:
         """Raises ``Outdated``."""
         self._commit(None, os.urandom(4).hex())
 
+    def is_due(self) -> bool:
+        return monotonic() >= self.progress.heartbeat_at
+
     def renew_if_due(self) -> None:
-        if self.progress.is_due():
+        if self.is_due():
             self.renew()
 
     def store(self, checkpoint: StoredCheckpoint, fill: Callable[[Progress], None]) -> None:

@@ -71,6 +71,7 @@ class Merge:
         self._received_ms = self._asked_ms = now.steady_ms
         #: The monotonic time until which the clock waits for producers.
         self._held_until_ms = -math.inf
+        self._was_held = False
         #: The moment at which an unnoticed outage may have ended, while the producers may still be reconnecting.
         self._blind_until: Now | None = now
 
@@ -106,13 +107,19 @@ class Merge:
 
     def advance(self, now: Now) -> None:
         """Advance the clock as far as all partitions allow."""
+        is_held = self._is_held(now)
+        if self._was_held and not is_held:
+            # Delayed messages may have followed the confirmations so far, and the clock must not pass them.
+            for inbox in self.inboxes.values():
+                inbox.forget_confirmations()
+        self._was_held = is_held
         plausible = range(max(1, self.clock - self._delay_ms), now.wall_ms)
         self._outlooks = {
             inbox: inbox.outlook(plausible, self._lookahead, self._delay_ms, self.skew_ms)
             for inbox in self.inboxes.values()
         }
         floor = min(outlook.floor for outlook in self._outlooks.values())
-        if not self._is_held(now) or self.ahead > MOST_AHEAD:
+        if not is_held or self.ahead > MOST_AHEAD:
             self._set_clock(floor)
         elif any(inbox.size >= self._lookahead for inbox in self.inboxes.values()):
             self._set_clock(min(floor, now.wall_ms - _DELIVERY_MS))

@@ -77,15 +77,15 @@ def first_inboxes(topic: Topic, feed: ScanFeed, details: ProgressDetails, now: N
             case [int(earlier), int(until_ms)] if earlier == deleted:
                 pass  # An empty partition would otherwise demand a later ``since`` at each start.
             case _:
-                firsts = [topic.first_message(number, 0) for number, low in oldest.items() if low]
-                until_ms = max(now.wall_ms if first is None else min(first.ms, now.wall_ms) for first in firsts)
+                until_ms = _deleted_until_ms(topic, [number for number, low in oldest.items() if low], now)
                 details.trimmed = [deleted, until_ms]
         cause = f"the table has no states, and Kafka has deleted messages of {topic.name}"
         refuse_gap(feed.engine, until_ms + feed.timing.wait_ms, RecordsDeleted, cause)
+        details.gap_until_ms = until_ms
     return [Inbox(number, low) for number, low in oldest.items()]
 
 
-def resumed_inboxes(group: Group, position: Position) -> list[Inbox]:
+def resumed_inboxes(group: Group, position: Position, details: ProgressDetails, now: Now) -> list[Inbox]:
     """Continue at the stored offsets. Raise ``RecordsDeleted`` if the topic does not continue there."""
     topic = group.topic
     if position.topic_id != topic.id:
@@ -97,11 +97,15 @@ def resumed_inboxes(group: Group, position: Position) -> list[Inbox]:
     for number, offset in offsets.items():
         if offset > ranges[number][1]:
             raise lost_messages(topic, number)
-    offsets |= _accepted_losses(group, offsets, ranges)
+    accepted = _accepted_losses(group, offsets, ranges)
+    offsets |= accepted
     if losses := losses_at(offsets, ranges):
         error = group.deleted(losses)
         error.add_note("The scan then keeps its states, which lack the deleted messages for ever")
         raise error
+    if accepted:
+        details.begin_gap()
+        details.gap_until_ms = _deleted_until_ms(topic, list(accepted), now)
     retained = {
         number: Fingerprint(*last) for number, _, last in position.partitions if last and last[0] >= ranges[number][0]
     }
@@ -113,6 +117,12 @@ def lost_messages(topic: Topic, number: int) -> RecordsDeleted:
         f"{topic.name}[{number}] has lost messages that the states include, for example in an unclean leader election. "
         f"Restore the database from a backup that precedes the loss. {_NEW_TABLE}"
     )
+
+
+def _deleted_until_ms(topic: Topic, numbers: list[int], now: Now) -> int:
+    """Estimate the latest timestamp that a deleted message of these partitions can have had."""
+    firsts = [topic.first_message(number, 0) for number in numbers]
+    return max(now.wall_ms if first is None else min(first.ms, now.wall_ms) for first in firsts)
 
 
 def _accepted_losses(group: Group, offsets: dict[int, int], ranges: dict[int, tuple[int, int]]) -> dict[int, int]:
