@@ -7,6 +7,7 @@ from types import SimpleNamespace
 import flocktime.stream as fs
 from flocktime.cli.main import main
 from flocktime.stream.kafka import _reader
+from flocktime.stream.kafka._scanning import collector
 from tests.kafka_fake.cluster import START_MS, Cluster
 
 MINUTES = fs.Tumbling(60)
@@ -32,7 +33,8 @@ class Topic:
         #: The collectors' wall clock stands at the latest message, in seconds after 12:00.
         self.now = 0
         self.create(partitions=1)
-        monkeypatch.setattr(_reader, "time", SimpleNamespace(time=lambda: START_MS / 1000 + self.now))
+        for module in _reader, collector:
+            monkeypatch.setattr(module, "time", SimpleNamespace(time=lambda: START_MS / 1000 + self.now))
 
     def create(self, partitions):
         self.cluster = Cluster(self._monkeypatch, partitions)
@@ -43,11 +45,11 @@ class Topic:
             for user in users:
                 self.cluster.send(second, partition, user=user)
 
-    def follow(self, name, query=None, **options):
+    def follow(self, name, query=None, seconds=7, **options):
         self.cluster.config["group.id"] = name
         self.cluster.commits = self._commits.setdefault(name, {})
         with fs.Table(self.database.url, name) as table:
-            table.follow(self.cluster.results(query or counts(), 7, aside=id, **options))
+            table.follow(self.cluster.results(query or counts(), seconds, aside=id, **options))
 
     def change_query(self, old=None, new=None):
         """Run both queries on ten minutes of messages. Kafka deletes the first two minutes before the new query starts."""

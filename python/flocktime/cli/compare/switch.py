@@ -193,9 +193,13 @@ class Switch(ABC):
 
 
 def no_progress(table: ResultTable, partition: int) -> Unsafe:
-    return Unsafe(
-        f"{table.name} has no progress in partition {partition} yet. Let its collector run, and try again in 10 s"
-    )
+    reason = f"{table.name} has no progress in partition {partition} yet. Let its collector run, and try again in 10 s"
+    if partition > 0 and list(table.partitions) == [0]:
+        reason += (
+            f". If {table.name} belongs to a scan, it merges all partitions, so it cannot be compared with a window query. "
+            "In that case, let readers choose between the tables"
+        )
+    return Unsafe(reason)
 
 
 def has_skipped(partition: Partition) -> bool:
