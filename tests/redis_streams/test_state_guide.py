@@ -30,7 +30,7 @@ def follow(database, source, monkeypatch):
 
     def run(query=total, **options):
         change = 'results(totals, client, "events",', "until_the_end(totals, **options,"
-        pages.recipe(GUIDE, "Table(", change, until_the_end=source, totals=query, options=options, fs=fs)
+        pages.recipe(GUIDE, "redis.Redis(", change, until_the_end=source, totals=query, options=options, fs=fs)
 
     return run
 
