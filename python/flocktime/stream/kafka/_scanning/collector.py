@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterator
 from itertools import batched
 from typing import Any, Final
 
-from flocktime._process.log import is_due, logger
+from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._open_windows.saved_outcomes import Loads
 from flocktime.stream._saving import runs
@@ -42,6 +42,9 @@ SAVE_S: Final = 0.5
 LAZY_SAVE_S: Final = 3.0
 #: Saving the waiting records may take one part in so many of the time.
 _SAVING_SHARE: Final = 10
+#: The classes of so many bytes of waiting records are checked only at this interval, because that costs as much as saving them.
+_LARGE_BYTES: Final = 100_000
+_CHECK_S: Final = 10.0
 #: One poll fetches at most so many messages. A collector that lags by more is far behind.
 _POLLED: Final = 10_000
 #: The lease is checked after so many messages, because the caller's functions may be slow.
@@ -61,9 +64,11 @@ class Collector:
         self._lease = lease
         self._transactions = transactions
         self._warnings = Warnings(group.topic.name)
+        self._has_warned = False
         self._paused: set[int] = set()
         self._saved_at = monotonic()
         self._saving_s = 0.0
+        self._check_at = monotonic() + _CHECK_S
 
     def resume(self, checkpoint: StoredCheckpoint | None, loads: Loads, aside: Callable[[Any], object] | None) -> None:
         """Continue from a checkpoint, or refuse to. Nothing has been stored if this raises an exception."""
@@ -160,15 +165,16 @@ class Collector:
         feed, merge = self._feed, self.merge
         merge.advance(_now())
         details = self._lease.progress.details
-        details.gap_until_ms = details.gap_until_ms or merge.clock  # A new scan misses nothing after its first time.
+        if merge.clock and not details.gap_until_ms:
+            details.gap_until_ms = merge.clock  # A new scan misses nothing after its first time.
         while feed.clock < merge.clock and not stop.is_set():
             remaining_ms = merge.clock - feed.clock
             stride_ms = max(_STRIDE_MS, remaining_ms // 64) if feed.clock else remaining_ms
             self._tick(feed.clock + min(remaining_ms, stride_ms))
             if self._outbox.is_full:
                 self._save()
-        if merge.has_hurried and is_due(("lagging producer", self._topic.name), 600):
-            merge.has_hurried = False
+        if merge.has_hurried and not self._has_warned:
+            self._has_warned = True
             logger("flocktime.stream").warning(
                 "%s: more than %s messages were waiting for messages with earlier timestamps, which can now be late. "
                 "Correct the clock of the producer that lags, or raise max_delay",
@@ -233,15 +239,19 @@ class Collector:
         if not feed.clock or outbox.is_withheld():
             return
         state = runs.save(feed.engine, repeat=False)
-        decode(state, self._loads)  # Refuse a checkpoint that a restart could not load.
+        if len(state) < _LARGE_BYTES or began >= self._check_at:
+            decode(state, self._loads)  # Report a missing class now, instead of at the next restart.
+            self._check_at = began + _CHECK_S
         self._saving_s = monotonic() - began
-        saved, deleted = self._states.encode(feed.scanned.take_changes())
+        changes = self._states.encode(feed.scanned.take_changes())
         position = resuming.Position.of(self._topic.id, feed.clock, self.merge, self._states.checksum, _now())
 
         def fill(progress: Progress) -> None:
             outbox.move_to(progress)
             progress.details.clock_ms = feed.settled_ms()
-            progress.after_panes += self._transactions.state_changes(saved, deleted, is_first=not self._has_checkpoint)
+            if feed.scanned.since is not None:
+                progress.details.gap_until_ms = max(progress.details.gap_until_ms, feed.timing.ms(feed.scanned.since))
+            progress.after_panes += self._transactions.state_changes(changes, is_first=not self._has_checkpoint)
 
         self._lease.store(StoredCheckpoint(position._asdict(), state), fill)
         self._has_checkpoint = True

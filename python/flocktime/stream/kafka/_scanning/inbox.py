@@ -2,14 +2,15 @@
 
 from __future__ import annotations
 
+import math
 from bisect import bisect_left, bisect_right
 from collections import deque
 from typing import Any, Final, NamedTuple
 
 from flocktime.stream.kafka._client.member import Fetched
 
-#: The number of messages in a full ``Batch``.
-BATCH: Final = 1_000
+#: The number of messages in a full ``Batch``. Larger batches make more records wait in the windows, and in each checkpoint.
+BATCH: Final = 250
 #: The approximate memory that a message needs apart from its value.
 _OVERHEAD_BYTES: Final = 300
 
@@ -67,7 +68,7 @@ class Inbox:
         end: The greatest known end offset.
         size: The approximate memory of the messages, in bytes.
         heard_ms: The timestamp of the last message that was received, or 0.
-        passed: The latest confirmation whose messages have all been taken.
+        caught_up_ms: The monotonic time at which all messages had last been fetched.
     """
 
     #: For the metrics, which show how many messages are replayed. A scan replays none.
@@ -79,7 +80,9 @@ class Inbox:
         self.last = last
         self.size = 0
         self.heard_ms = 0 if last is None else last.ms
-        self.passed: Confirmation | None = None
+        self.caught_up_ms = -math.inf
+        #: The latest confirmation whose messages have all been taken, and the next one.
+        self._passed: Confirmation | None = None
         self._goal: Confirmation | None = None
         self._batches = deque[Batch]()
         self._fetched = position
@@ -116,12 +119,14 @@ class Inbox:
     def confirm(self, confirmation: Confirmation) -> None:
         """Replace only a goal that has been passed, because a busy partition might never reach a goal that keeps moving."""
         self.end = max(self.end, confirmation.end)
+        if self._fetched >= confirmation.end:
+            self.caught_up_ms = confirmation.steady_ms
         if self._goal is None and self._unverified is None:
             self._goal = confirmation
             self._update()
 
     def forget_confirmations(self) -> None:
-        self.passed = self._goal = None
+        self._passed = self._goal = None
 
     def can_give(self, lookahead: int) -> bool:
         """Whether the next batch may be taken: either ``lookahead`` bytes or all messages up to the goal have been fetched."""
@@ -140,7 +145,7 @@ class Inbox:
         def time_of(confirmation: Confirmation) -> int:
             return int(min(confirmation.wall_ms, confirmation.steady_ms + skew_ms))
 
-        known = 0 if self.passed is None else time_of(self.passed)
+        known = 0 if self._passed is None else time_of(self._passed)
         floors, paces = [], []
         if self.size < lookahead:
             goal = self._fetched_goal()
@@ -174,5 +179,5 @@ class Inbox:
         # This also passes the offsets that have no message, such as the markers of transactions.
         self.position = self._batches[0].messages[0].offset() if self._batches else self._fetched
         if self._goal is not None and self.position >= self._goal.end:
-            self.passed = self._goal
+            self._passed = self._goal
             self._goal = None

@@ -22,7 +22,7 @@ from flocktime.stream.kafka._scanning.inbox import Confirmation, Inbox, Outlook
 LOOKAHEAD_BYTES: Final = 8_000_000
 #: Many partitions share this lookahead. Once the inboxes contain twice as much, the fullest partitions are paused.
 TOTAL_BYTES: Final = 64_000_000
-#: If more taken messages are ahead of the clock, it stops waiting for producers that lag or may be reconnecting.
+#: If more taken messages are ahead of the clock, it stops waiting for a producer whose timestamps lag.
 MOST_AHEAD: Final = 200_000
 #: A message that is further ahead of this machine's clock is from the future. A day allows for a collector that is behind.
 FUTURE_MS: Final = 86_400_000
@@ -72,6 +72,8 @@ class Merge:
         #: The monotonic time until which the clock waits for producers.
         self._held_until_ms = -math.inf
         self._was_held = False
+        #: While it waits, the clock may still advance to this time, at which no outage had begun.
+        self._safe_ms = clock
         #: The moment at which an unnoticed outage may have ended, while the producers may still be reconnecting.
         self._blind_until: Now | None = now
 
@@ -86,7 +88,7 @@ class Merge:
             return
         self._received_ms = now.steady_ms
         skew_ms = min(newest_ms, now.wall_ms) - now.steady_ms
-        was_idle = inbox.passed is not None and now.steady_ms - inbox.passed.steady_ms < _BLIND_MS
+        was_idle = now.steady_ms - inbox.caught_up_ms < _BLIND_MS
         is_old = newest_ms < now.wall_ms - self._delay_ms - _BLIND_MS
         if was_idle and is_old and skew_ms > self.skew_ms + self._delay_ms:
             self._hold(now)  # History is being loaded, and that of the other partitions may follow.
@@ -98,6 +100,8 @@ class Merge:
             self._hold(now)
         elif now.steady_ms - self._asked_ms > _BLIND_MS + self._delay_ms and not self._is_held(now):
             self._blind_until = now
+        if not self._is_held(now):
+            self._safe_ms = int(min(asked.wall_ms, asked.steady_ms + self.skew_ms))
         self._asked_ms = asked.steady_ms
         # While messages arrive, they are the better witness, because they may be history.
         if self.clock and now.steady_ms - self._received_ms >= _RECONNECT_MS:
@@ -119,17 +123,20 @@ class Merge:
             for inbox in self.inboxes.values()
         }
         floor = min(outlook.floor for outlook in self._outlooks.values())
-        if not is_held or self.ahead > MOST_AHEAD:
-            self._set_clock(floor)
-        elif any(inbox.size >= self._lookahead for inbox in self.inboxes.values()):
-            self._set_clock(min(floor, now.wall_ms - _DELIVERY_MS))
+        if is_held:
+            self._set_clock(min(floor, self._safe_ms))
+            if any(inbox.size >= self._lookahead for inbox in self.inboxes.values()):
+                self._set_clock(min(floor, now.wall_ms - _DELIVERY_MS))
+            return
+        self._set_clock(floor)
         if self.ahead > MOST_AHEAD and (pace := self._least_pace()) > self.clock + self._delay_ms:
             self._set_clock(pace)
             self.has_hurried = True
 
     def take(self, now: Now) -> list[list[Any]]:
         """Take the next messages of the partitions that are furthest behind. Call ``advance`` first."""
-        latest_ms = self._least_pace() + self._delay_ms
+        # While the clock waits, the messages wait in their inboxes, where they need no checkpoint.
+        latest_ms = (self.clock if self._was_held else self._least_pace()) + self._delay_ms
         batches = []
         for inbox, outlook in self._outlooks.items():
             if outlook.pace <= latest_ms and inbox.can_give(self._lookahead):

@@ -5,7 +5,7 @@ from __future__ import annotations
 from collections.abc import Callable
 from typing import Any, Final
 
-from flocktime._process.log import is_due, logger
+from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._engine.asides import described_aside, log_some
 from flocktime.stream._table.asides import ADVICE
@@ -42,6 +42,7 @@ class Outbox:
         self._misfit: Aside | None = None
         self._has_fitted = False
         self._withheld_since: float | None = None
+        self._log_at = 0.0
 
     def __len__(self) -> int:
         return len(self._panes) + len(self._asides)
@@ -92,11 +93,13 @@ class Outbox:
                 f"{text}. The limit of {MOST_WITHHELD:,} unstored outputs and asides is reached. "
                 "Correct the query, or make it skip those records"
             )
-        if is_due(("withheld scan", self._topic), 60):
+        if monotonic() >= self._log_at:
+            self._log_at = monotonic() + 60
             logger("flocktime.stream").error("%s", text)
         return True
 
     def move_to(self, progress: Progress) -> None:
+        progress.pending.is_of_scan = True
         for pane in self._panes:
             progress.pending.add(pane)
         for place, aside in enumerate(self._asides):

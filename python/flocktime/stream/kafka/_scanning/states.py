@@ -12,7 +12,7 @@ from zlib import crc32
 
 from flocktime.stream._open_windows.saved_outcomes import Loads, to_pickle
 from flocktime.stream._saving.format import check_keys, unpickled, unsavable
-from flocktime.stream._table.states import StateRow
+from flocktime.stream._table.states import StateChanges, StateRow
 
 
 class StoredStates:
@@ -35,37 +35,38 @@ class StoredStates:
         for number, data in rows:
             key, state = unpickled(data, self._loads)
             pairs.append((key, state))
-            self._note(key, number, data)
+            self._noted(key, number, data)
             self._next_number = number + 1
         return pairs
 
-    def encode(self, changes: dict[Any, Any]) -> tuple[list[StateRow], list[int]]:
-        """Return the rows to store for the result of ``Scanned.take_changes``, and the numbers of the rows to delete.
+    def encode(self, changes: dict[Any, Any]) -> StateChanges:
+        """Convert the result of ``Scanned.take_changes`` to rows.
 
         Raises:
             TypeError, InvalidState: A restart could not load a key or a state.
         """
         check_keys(changes)
-        saved, deleted = [], []
+        new, changed, deleted = found = StateChanges([], [], [])
         for key, state in changes.items():
-            number, checksum = self._rows.get(key) or (None, 0)
-            self.checksum -= checksum
-            if state is not None:
-                if number is None:
-                    number = self._next_number
-                    self._next_number += 1
-                data = self._pickled((key, state))
-                self._note(key, number, data)
-                saved.append((number, data))
-            elif number is not None:
-                del self._rows[key]
-                deleted.append(number)
-        return saved, deleted
+            stored = self._rows.get(key)
+            if stored is not None:
+                number, checksum = stored
+                self.checksum -= checksum
+                if state is None:
+                    del self._rows[key]
+                    deleted.append(number)
+                else:
+                    changed.append(self._noted(key, number, self._pickled((key, state))))
+            elif state is not None:
+                new.append(self._noted(key, self._next_number, self._pickled((key, state))))
+                self._next_number += 1
+        return found
 
-    def _note(self, key: Any, number: int, data: bytes) -> None:
+    def _noted(self, key: Any, number: int, data: bytes) -> StateRow:
         checksum = crc32(data, number)
         self._rows[key] = number, checksum
         self.checksum += checksum
+        return number, data
 
     def _pickled(self, pair: tuple[Any, Any]) -> bytes:
         try:
@@ -79,5 +80,9 @@ class StoredStates:
         return data
 
 
-def checksum_of(rows: Iterable[StateRow]) -> int:
-    return sum(crc32(data, number) for number, data in rows)
+def checksum_of(rows: Iterable[StateRow]) -> int | None:
+    """Return what ``StoredStates.checksum`` would be, or ``None`` if a row is malformed."""
+    try:
+        return sum(crc32(data, number) for number, data in rows)
+    except TypeError:
+        return None
