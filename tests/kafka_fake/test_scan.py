@@ -150,6 +150,16 @@ def test_an_outage_fires_no_false_timer(shop):
     assert shop.outputs() == ["paid"]
 
 
+def test_a_clock_that_stands_still_is_logged(shop, caplog):
+    """The warning names the partition, and an idle topic causes none."""
+    shop.sell()
+    shop.follow(seconds=80)
+    assert "stands still" not in caplog.text
+    shop.at(100, lambda: shop.cluster.hung.add(1))
+    shop.follow(seconds=100)
+    assert caplog.text.count("It waits for partition 1") == 1
+
+
 def test_a_start_fires_no_false_timer(shop):
     """The collector cannot know whether an outage has just ended."""
     shop.sell(500)

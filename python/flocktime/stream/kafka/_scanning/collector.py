@@ -51,6 +51,8 @@ _POLLED: Final = 10_000
 _FED: Final = 100
 #: The clock advances in steps of about this length, so that the outputs of a long downtime need not share a checkpoint.
 _STRIDE_MS: Final = 60_000
+#: A warning is logged at this interval while the clock stands still.
+_STANDSTILL_S: Final = 60.0
 
 
 class Collector:
@@ -65,6 +67,9 @@ class Collector:
         self._transactions = transactions
         self._warnings = Warnings(group.topic.name)
         self._has_warned = False
+        #: A warning is due at this monotonic time, unless the clock has left this value.
+        self._standstill_at = 0.0
+        self._watched_clock = -1
         self._paused: set[int] = set()
         self._saved_at = monotonic()
         self._saving_s = 0.0
@@ -107,6 +112,7 @@ class Collector:
                 self._confirm()
                 confirm_at = monotonic() + CONFIRM_S
             self._advance(stop)
+            self._warn_of_clock()
             has_fed = self._feed.clock == self.merge.clock > 0 and self._feed_next()
             if self._is_save_due():
                 self._save()
@@ -173,6 +179,22 @@ class Collector:
             self._tick(feed.clock + min(remaining_ms, stride_ms))
             if self._outbox.is_full:
                 self._save()
+
+    def _warn_of_clock(self) -> None:
+        merge = self.merge
+        if merge.clock != self._watched_clock or not (
+            merge.clock or any(inbox.end for inbox in merge.inboxes.values())
+        ):
+            self._watched_clock = merge.clock
+            self._standstill_at = monotonic() + _STANDSTILL_S + self._feed.timing.wait_ms / 1000
+        elif monotonic() >= self._standstill_at:
+            self._standstill_at = monotonic() + _STANDSTILL_S
+            logger("flocktime.stream").warning(
+                "%s: the scan's clock stands still, so no window closes and no timer fires. It waits for partition %d. "
+                "Check that partition's leader and in-sync replicas, any open transaction, and this machine's clock",
+                self._topic.name,
+                merge.slowest(),
+            )
         if merge.has_hurried and not self._has_warned:
             self._has_warned = True
             logger("flocktime.stream").warning(

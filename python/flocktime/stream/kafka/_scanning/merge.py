@@ -153,6 +153,10 @@ class Merge:
             crowded.update(number for number, inbox in self.inboxes.items() if inbox.size >= 2 * self._lookahead)
         return crowded
 
+    def slowest(self) -> int:
+        """Return the partition that held the clock back at the latest ``advance``."""
+        return min(self._outlooks, key=self._outlooks.__getitem__).number
+
     def _least_pace(self) -> int:
         return max(self.clock, min(outlook.pace for outlook in self._outlooks.values()))
 
