@@ -116,7 +116,7 @@ def test_a_large_state_is_rarely_pickled(monkeypatch):
 
 def test_only_so_many_large_states_stay_unpickled(monkeypatch):
     """An object needs far more memory than its pickle."""
-    monkeypatch.setattr("flocktime.stream._scan.scanned._MOST_ALIVE", 3)
+    monkeypatch.setattr("flocktime.stream._scan.key_steps._MOST_ALIVE", 3)
     initial = Visitors([f"old {number}" for number in range(500)])
     run = LIVE.scan(visit, by="key", initial=initial, expire=None).start()
     gc.collect()

@@ -1,40 +1,35 @@
 """The windows of ``Stream.scan``: tumbling windows that pass each key's state on to the next window.
 
-State changes follow "Signal handlers" in ARCHITECTURE.md. A window closes key by key, so a retry continues with the next key.
+This module decides which window a record joins, closes the windows that are due, and saves them. State changes follow
+"Signal handlers" in ARCHITECTURE.md.
 """
 
 from __future__ import annotations
 
 import sys
-from collections.abc import Callable, Iterable, Iterator
+from collections.abc import Iterable
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
-from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.log import logger
 from flocktime.stream._definition import ScanDefinition
-from flocktime.stream._open_windows.base import OutOfTime, Panes, new_tuple
+from flocktime.stream._open_windows.base import OutOfTime, Panes
 from flocktime.stream._scan.closings import HORIZON_S, Closings
-from flocktime.stream._scan.entries import NEVER_STEPPED, Entry, entry_for, is_alarm, sort
+from flocktime.stream._scan.entries import NEVER_STEPPED, Entry, entry_for
 from flocktime.stream._scan.failures import Failures, release_frames
-from flocktime.stream._scan.states import Row, States
-from flocktime.stream._scan.stepping import Alive, Carried, Rejection, Stepper
-from flocktime.stream.folds import Folding
-from flocktime.stream.outcomes import Aside, Pane
+from flocktime.stream._scan.key_steps import WHOLE_BATCH, KeySteps
+from flocktime.stream._scan.states import Row
+from flocktime.stream.outcomes import Pane
 from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 
 #: Keys are retired this often during one period of ``expire``, and forgotten this often during one horizon.
 _SWEEPS: Final = 8
-#: A batch keeps all its records in the slice with this number. Each state is then unpickled once, instead of once per window.
-WHOLE_BATCH: Final = 0
-#: At most this many large states stay alive, because an object needs about ten times the memory of its pickle.
-_MOST_ALIVE: Final = 10_000
 #: A warning is logged when the keys reach this share of ``max_open``.
 _CROWDED: Final = 0.8
 
 
-class Scanned(Panes):
-    """The states of a scan, and the records that wait for their window to close. ``slices`` contains lists of ``Entry``.
+class Scanned(KeySteps):
+    """The states of a scan, and the records that wait for their window to close.
 
     Attributes:
         open: The number of keys that have a state or a waiting record.
@@ -42,20 +37,11 @@ class Scanned(Panes):
     """
 
     def __init__(self, scan: ScanDefinition, scale: Microseconds | Numbers, max_open: int, *, is_batch: bool) -> None:
-        super().__init__(scan.windowed, scale, Folding(()), max_open)
-        self.step = scale.ticks(scan.every)
+        super().__init__(scan, scale, max_open, is_batch=is_batch)
         self.since = None if scan.since is None else scale.moved(scale.read(scan.since), 0)
-        self.failures = Failures()
-        self._is_batch = is_batch
-        self._stepper = Stepper(scan, scale, is_batch=is_batch)
-        self._states = States(self._stepper, scale, any_order=scan.any_order)
         self.closings = Closings(scale, self.step, self.delay)
         #: Open windows that need no check of a record's time. That holds until ``due``, so ``advance`` empties the set.
         self._accepting: set[int] = set()
-        #: The keys whose states may be alive.
-        self._alive: dict[Any, None] = {}
-        #: The exceptions of the window that is closing.
-        self._errors: list[Exception] = []
         self._warn_from = _CROWDED * max_open
         # A sweep also visits the waiting records, so it must not run more often than they change.
         self._retire_every = max(scale.ticks(scan.expire or 0) // _SWEEPS, self.step, self.delay)
@@ -91,15 +77,10 @@ class Scanned(Panes):
             return
         if self._is_batch:
             number = WHOLE_BATCH
-        elif (number := closings.window_for(own, clock)) != own and self._is_late(
-            entry, own, key, closings.trusted(clock)
-        ):
-            # The rest of this writer's backlog may follow, so a late record prolongs a pause too.
-            is_recent = not closings.is_beyond_horizon(own, closings.trusted(clock))
-            if is_recent and number in self.slices and closings.note_arrival(number, time, clock):
-                self.due = clock
-            self.missed = "late", (self._bounds(own)[:2],)
-            return
+        else:
+            number = closings.window_for(own, clock)
+            if number != own and self._reject_if_late(entry, own, number, key, clock):
+                return
         if key not in states.live:
             if len(states.live) >= self.max_open:
                 self.missed = "full", (self._bounds(own)[:2],)
@@ -121,14 +102,20 @@ class Scanned(Panes):
         entries += (entry,)
         self.records += 1
 
-    def _is_late(self, entry: Entry, own: int, key: Any, clock: Any) -> bool:
-        """Whether a record whose own window has closed cannot join a later window."""
-        if self.closings.is_beyond_horizon(own, clock):
-            return True
+    def _reject_if_late(self, entry: Entry, own: int, first_open: int, key: Any, clock: Any) -> bool:
+        """Set ``missed`` if a record whose own window has closed cannot join the first open window either."""
         time, stamp = entry[:2]
-        if self._states.has_passed(key, time, stamp):
-            return True
-        return self._states.needs_dropped_state(key, time, clock - self.closings.state_reach)
+        states, closings = self._states, self.closings
+        trusted = closings.trusted(clock)
+        if not closings.is_beyond_horizon(own, trusted):
+            needs_dropped_state = states.needs_dropped_state(key, time, trusted - closings.state_reach)
+            if not needs_dropped_state and not states.has_passed(key, time, stamp):
+                return False
+            # The rest of this writer's backlog may follow, so a late record prolongs a pause too.
+            if first_open in self.slices and closings.note_arrival(first_open, time, clock):
+                self.due = clock
+        self.missed = "late", (self._bounds(own)[:2],)
+        return True
 
     def _warn_of_limit(self) -> None:
         self._warn_from = self.max_open
@@ -145,12 +132,6 @@ class Scanned(Panes):
         if is_after_since and self.closings.is_calm(number, clock):
             self.due = min(self.due, self.closings.heard_until)
             self._accepting.add(number)
-
-    def _bounds(self, number: Any) -> tuple[Any, Any, int]:
-        start = number * self.step
-        if type(start) is int and type(self._scale) is Numbers:  # Such ticks need no conversion.
-            return start, start + self.step, 0
-        return self._scale.show(start), self._scale.show(start + self.step), self._scale.epoch(start)
 
     def advance(self, clock: Any, most: int = 0) -> bool:
         closings, limit = self.closings, len(self.outcomes) + most
@@ -210,134 +191,6 @@ class Scanned(Panes):
     def _waiting_keys(self) -> set[Any]:
         return {key for waiting in self.slices.values() for key, entries in waiting.items() if entries}
 
-    def _close(self, number: int) -> None:
-        states, live, outcomes = self._states, self._states.live, self.outcomes
-        start, end, epoch = self._bounds(number)
-        waiting: Iterable[tuple[Any, list[Entry]]] = self.slices.get(number, {}).items()
-        if self.is_out_of_time is not None:
-            waiting = _in_time(waiting, self.is_out_of_time)
-        for key, entries in waiting:
-            if len(entries) > 1:
-                sort(entries)
-            elif not entries:
-                continue
-            before = live.get(key) or states.revive(key, entries[0][0])
-            try:
-                carried, outputs = self._stepper.run(before, entries)
-            except Exception as error:
-                raise_interrupt(error)
-                carried = None
-            if carried is None:
-                self._close_with_asides(number, key, entries)
-                continue
-            if self.failures.is_watching:
-                self._note_success(key, before, entries)
-            panes: tuple[Pane, ...] = ()
-            if outputs:
-                panes = (new_tuple(Pane, (key, start, end, epoch, {"outputs": outputs}, "on-time", 0, ())),)
-            if carried[2] is None and carried[3] is None and self._stepper.initial is None:
-                states.retire(key, carried)
-            elif type(carried[2]) is Alive:
-                self._store(key, carried)
-            else:
-                live[key] = carried
-            outcomes += panes
-            del entries[:]
-        if states.changed is not None:
-            states.changed.update(self.slices.get(number, ()))
-        self.slices.pop(number, None)
-
-    def _close_batch(self) -> None:
-        for key, entries in self.slices.get(WHOLE_BATCH, {}).items():
-            if entries:
-                sort(entries)
-                self._close_with_asides(WHOLE_BATCH, key, entries)
-        self._sort_outcomes()
-        self.slices.pop(WHOLE_BATCH, None)
-
-    def _sort_outcomes(self) -> None:
-        outcomes = self.outcomes
-        ordered = sorted(outcomes, key=_place_in_batch)
-        outcomes *= 0
-        outcomes += ordered
-
-    def _store(self, key: Any, carried: Carried) -> None:
-        """Replace what a live key carries. That change is the last thing that this method does."""
-        if type(carried[2]) is Alive and key not in self._alive:
-            if len(self._alive) >= _MOST_ALIVE:
-                self.pack_all()
-            self._alive[key] = None
-        if self._states.has_finished(carried):
-            self._states.retire(key, carried)
-        else:
-            self._states.live[key] = carried
-
-    def _note_success(self, key: Any, before: Carried, entries: list[Entry]) -> None:
-        if not is_alarm(entries[0]):
-            has_expired = before[3] is None and self._stepper.has_expired(before[0], entries[0][0])
-            self.failures.note_success(key, had_state=not has_expired)
-
-    def _close_with_asides(self, number: int, key: Any, entries: list[Entry]) -> None:
-        """Step a key's records like ``_close``, and report those that fail."""
-        self._pack(key)
-        before = self._states.live.get(key) or self._states.revive(key, entries[0][0])
-        (carried, outputs), rejected = self._stepper.recover(before, entries)
-        omitted = {entry[2] for entry, _ in rejected}
-        if any(not is_alarm(entry) and entry[2] not in omitted for entry in entries):
-            self._note_success(key, before, entries)
-        panes = []
-        if self._is_batch:
-            panes = self._panes_of_batch(key, outputs)
-        elif outputs:
-            panes = [Pane(key, *self._bounds(number), {"outputs": outputs}, "on-time", 0, ())]
-        self._store_with_asides(key, carried, rejected)
-        self.outcomes += panes
-        del entries[:]
-
-    def _store_with_asides(self, key: Any, carried: Carried, rejected: list[Rejection]) -> None:
-        """Replace what a live key carries, and report the records that its state lacks."""
-        asides = []
-        for (time, _, position, record, _), error in rejected:
-            windows = (self._bounds(time // self.step)[:2],)
-            if position is None:
-                self.failures.note_failed_timer()
-                timer = {"key": key, "timer": self._scale.show(time)}
-                asides.append(Aside(timer, None, "bad", windows, None, error))
-            else:
-                asides.append(Aside(record, position, "late" if error is None else "bad", windows, None, error))
-            if error is not None:
-                self._errors.append(error)
-        bad = [each for each in asides if each.reason == "bad" and each.position is not None]
-        late_count, bad_count = sum(each.reason == "late" for each in asides), len(bad)
-        if bad:
-            self.failures.note_failure(key)
-        self._store(key, carried)
-        self.outcomes += asides
-        self.overtaken += late_count
-        self.failed += bad_count
-        if bad and self.first_failure is None:
-            self.first_failure = bad[0]
-
-    def _pack(self, key: Any) -> None:
-        carried = self._states.live.get(key)
-        if carried is not None and type(carried[2]) is Alive:
-            self._store_with_asides(key, *self._stepper.pack(carried))
-
-    def pack_all(self) -> None:
-        """Pickle the states that are alive. This adds an aside for each record that has made that impossible."""
-        for key in self._alive:
-            self._pack(key)
-        self._alive = {}
-
-    def _panes_of_batch(self, key: Any, outputs: list[tuple[Any, Any]]) -> list[Pane]:
-        by_window: dict[Any, list[Any]] = {}
-        for time, output in outputs:
-            by_window.setdefault(time // self.step, []).append(output)
-        return [
-            new_tuple(Pane, (key, *self._bounds(number), {"outputs": own}, "on-time", 0, ()))
-            for number, own in by_window.items()
-        ]
-
     def latest_records(self) -> dict[Any, tuple[Any, int]]:
         """Return the time and the timestamp up to which each known key has been stepped."""
         return {key: carried[:2] for key, carried in (self._states.retired | self._states.live).items()}
@@ -393,21 +246,3 @@ class Scanned(Panes):
 
     def retime(self, earlier: Panes, clock: Any) -> None:
         """Do nothing, because the next record or tick closes the windows that are due."""
-
-
-def _in_time(
-    waiting: Iterable[tuple[Any, list[Entry]]], is_out_of_time: Callable[[], bool]
-) -> Iterator[tuple[Any, list[Entry]]]:
-    """Yield the keys that still have records. Raise ``OutOfTime`` only after such a key, so that each attempt makes progress."""
-    for key, entries in waiting:
-        if entries:
-            yield key, entries
-            if is_out_of_time():
-                raise OutOfTime
-
-
-def _place_in_batch(outcome: Pane | Aside) -> tuple[Any, ...]:
-    """Asides come first, so that a bad record raises before the first pane. Panes follow in the order of their windows."""
-    if isinstance(outcome, Aside):
-        return -1, AFTER_ALL if outcome.position is None else outcome.position
-    return outcome.epoch, outcome.start

@@ -10,7 +10,8 @@ from typing import Any, Final
 from flocktime._process.log import logger
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._scan.entries import Entry, alarm_at, is_alarm, sort
-from flocktime.stream._scan.scanned import WHOLE_BATCH, Scanned
+from flocktime.stream._scan.key_steps import WHOLE_BATCH
+from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream._scan.stepping import Carried, Rejection
 from flocktime.stream.times import AFTER_ALL, BEFORE_ALL, Microseconds, Numbers
 
