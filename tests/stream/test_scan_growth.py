@@ -211,3 +211,16 @@ def test_a_failed_step_leaves_the_callers_exception_alone():
         found = run.feed([event(1)]) + run.finish()
     assert reasons(found) == [(0, "bad")]
     assert handled.__traceback__.tb_next.tb_frame.f_locals["detail"] == "kept"
+
+
+@pytest.mark.parametrize(("at", "is_withheld"), [(15, True), (100, False)])
+def test_failures_withhold_a_checkpoint_only_if_saved_states_were_involved(at, is_withheld):
+    """Two malformed records of saved keys, and a good record of a new key. At 100 s, the saved states have expired."""
+    query = LIVE.scan(track, by="key", expire=50)
+    run = query.start()
+    run.feed([event(1, "a", kind="placed"), event(1, "b", kind="placed")])
+    run.tick(10)
+    run = query.start(state=run.save())
+    run.feed([event(at, "a"), event(at, "b"), event(at, "new", kind="placed")])
+    run.tick(at + 3)
+    assert bool(run._engine.windows.failures.objection()) == is_withheld

@@ -44,9 +44,9 @@ class Failures:
         self._restored.discard(key)
         self.is_watching = bool(self._restored)
 
-    def note_failure(self, key: Any) -> None:
+    def note_failure(self, key: Any, *, had_state: bool) -> None:
         self._has_failed = True
-        if key in self._restored:
+        if had_state and key in self._restored:
             self._refused.add(key)
             if len(self._refused) > 1 and not self._withhold_until_s:
                 self._withhold_until_s = monotonic() + _WITHHOLD_S

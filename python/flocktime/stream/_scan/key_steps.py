@@ -110,8 +110,11 @@ class KeySteps(Panes):
 
     def _note_success(self, key: Any, before: Carried, entries: list[Entry]) -> None:
         if not is_alarm(entries[0]):
-            has_expired = before[3] is None and self._stepper.has_expired(before[0], entries[0][0])
-            self.failures.note_success(key, had_state=not has_expired)
+            self.failures.note_success(key, had_state=self._has_state(before, entries[0][0]))
+
+    def _has_state(self, carried: Carried, time: Any) -> bool:
+        """Whether a record of this time continues a key's state, instead of beginning again with ``initial``."""
+        return carried[3] is not None or not self._stepper.has_expired(carried[0], time)
 
     def _close_with_asides(self, number: int, key: Any, entries: list[Entry]) -> None:
         """Step a key's records like ``_close``, and report those that fail."""
@@ -141,12 +144,12 @@ class KeySteps(Panes):
                 asides.append(Aside(timer, None, "bad", windows, None, error))
             else:
                 asides.append(Aside(record, position, "late" if error is None else "bad", windows, None, error))
+                if error is not None:
+                    self.failures.note_failure(key, had_state=self._has_state(self._states.live[key], time))
             if error is not None:
                 self._errors.append(error)
         bad = [each for each in asides if each.reason == "bad" and each.position is not None]
         late_count, bad_count = sum(each.reason == "late" for each in asides), len(bad)
-        if bad:
-            self.failures.note_failure(key)
         self._store(key, carried)
         self.outcomes += asides
         self.overtaken += late_count
