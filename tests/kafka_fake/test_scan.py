@@ -150,6 +150,31 @@ def test_an_outage_fires_no_false_timer(shop):
     assert shop.outputs() == ["paid"]
 
 
+@pytest.mark.parametrize("is_watched", [True, False])
+def test_an_outage_is_harmless_if_the_broker_dates_the_messages(shop, monkeypatch, is_watched):
+    """Only a silence in one partition then shows the outage. The payment follows another producer's backlog."""
+    monkeypatch.setattr(inbox, "BATCH", 4)
+
+    def reconnect():
+        for number in range(20):
+            shop.cluster.send(45 + number / 20, 1, at=START_MS + 27_000, key="b", cents=0)
+        shop.cluster.send(46, 1, at=START_MS + 26_000, key="a", cents=0)
+
+    shop.sell(500, second=10)
+    for second in range(1, 14):
+        shop.sell(0, second=second, partition=1, key="b")
+    shop.wait(14)
+    if is_watched:
+        shop.at(25, lambda: shop.cluster.hung.add(1))
+        shop.at(40, shop.cluster.hung.clear)
+        shop.at(46, reconnect)
+    else:
+        reconnect()
+        shop.wait(100)
+    shop.follow(ORDERS, 80)
+    assert shop.outputs() == ["paid"] * 34
+
+
 def test_a_clock_that_stands_still_is_logged(shop, caplog):
     """The warning names the partition, and an idle topic causes none."""
     shop.sell()

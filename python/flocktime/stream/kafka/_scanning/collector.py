@@ -29,7 +29,7 @@ from flocktime.stream.kafka._client.member import Fetched, Member, MustRejoin
 from flocktime.stream.kafka._reader import POLL_S
 from flocktime.stream.kafka._scanning import resuming
 from flocktime.stream.kafka._scanning.feed import ScanFeed
-from flocktime.stream.kafka._scanning.inbox import Inbox, LostMessages
+from flocktime.stream.kafka._scanning.inbox import LostMessages
 from flocktime.stream.kafka._scanning.lease import Lease
 from flocktime.stream.kafka._scanning.merge import FUTURE_MS, MOST_AHEAD, Merge, Now
 from flocktime.stream.kafka._scanning.outbox import Outbox
@@ -84,18 +84,18 @@ class Collector:
         topic.describe()
         if checkpoint is None:
             position = None
-            inboxes = resuming.first_inboxes(topic, feed, details, _now())
+            starts = resuming.first_starts(topic, feed, details, _now())
         else:
             with self._transactions.reading(0):
                 position = resuming.Position.parse(checkpoint.position)
-                inboxes = resuming.resumed_inboxes(self._group, position, details, _now())
+                starts = resuming.resumed_starts(self._group, position, details, _now())
                 self._restore(position, checkpoint.state)
         self._outbox = Outbox(topic.name, feed, aside)
         database_ms = self._transactions.database_time_ms()
         now = _now()
         reached_ms = 0 if position is None else position.reached_ms(now)
         self.merge = Merge(feed.clock, feed.timing.wait_ms, now, reached_ms=reached_ms, database_ms=database_ms)
-        self._read(inboxes)
+        self._read(starts)
         feed.scanned.is_out_of_time = self._lease.is_due
         if feed.clock:
             self._tick(feed.clock)  # With a lower ``max_delay``, windows are due already.
@@ -140,9 +140,8 @@ class Collector:
 
     # Reading.
 
-    def _read(self, inboxes: list[Inbox]) -> None:
-        for inbox in inboxes:
-            self.merge.add(inbox)
+    def _read(self, starts: list[resuming.Start]) -> None:
+        inboxes = [self.merge.add(*start) for start in starts]
         self._member.read_from({inbox.number: inbox.first_offset for inbox in inboxes})
 
     def _receive(self, batches: list[Fetched]) -> None:
@@ -162,7 +161,7 @@ class Collector:
         ends = {}
         if topic.try_to_describe():
             if added := set(topic.numbers) - self.merge.inboxes.keys():
-                self._read([Inbox(number, 0) for number in added])
+                self._read([(number, 0, None) for number in added])
             if available := self.merge.inboxes.keys() - topic.below_minimum:
                 ends = topic.ends(available)
         self.merge.note_ends(ends, asked, _now())

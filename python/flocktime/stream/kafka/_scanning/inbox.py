@@ -5,9 +5,11 @@ from __future__ import annotations
 import math
 from bisect import bisect_left, bisect_right
 from collections import deque
+from operator import attrgetter
 from typing import Any, Final, NamedTuple
 
 from flocktime.stream.kafka._client.member import Fetched
+from flocktime.stream.kafka._scanning.silences import Silences
 
 #: The number of messages in a full ``Batch``. Larger batches make more records wait in the windows, and in each checkpoint.
 BATCH: Final = 250
@@ -16,11 +18,19 @@ _OVERHEAD_BYTES: Final = 300
 
 
 class Batch(NamedTuple):
-    """Consecutive messages, their timestamps in ascending order, and an estimate of their memory."""
+    """Consecutive messages, their timestamps in ascending order, an estimate of their memory, and three of the timestamps."""
 
     messages: list[Any]
     times: list[int]
     size: int
+    least: int
+    median: int
+    greatest: int
+
+
+_least_of: Final = attrgetter("least")
+_median_of: Final = attrgetter("median")
+_greatest_of: Final = attrgetter("greatest")
 
 
 class Fingerprint(NamedTuple):
@@ -74,7 +84,7 @@ class Inbox:
     #: For the metrics, which show how many messages are replayed. A scan replays none.
     ready = 0
 
-    def __init__(self, number: int, position: int, last: Fingerprint | None = None) -> None:
+    def __init__(self, number: int, position: int, last: Fingerprint | None, delay_ms: int) -> None:
         self.number = number
         self.position = self.end = position
         self.last = last
@@ -87,6 +97,8 @@ class Inbox:
         self._batches = deque[Batch]()
         self._fetched = position
         self._unverified = last
+        self._delay_ms = delay_ms
+        self._silences = Silences(delay_ms)
 
     @property
     def first_offset(self) -> int:
@@ -136,11 +148,15 @@ class Inbox:
         batch = self._batches.popleft()
         self.size -= batch.size
         self.last = Fingerprint.of(batch.messages[-1])
+        self._silences.note_batch(batch.times, max(self.last.ms, batch.median))
         self._update()
         return batch
 
-    def outlook(self, plausible: range, lookahead: int, delay_ms: int, skew_ms: float) -> Outlook:
-        """Estimate the partition's time from the ``plausible`` timestamps. ``skew_ms`` is that of ``Merge``."""
+    def outlook(self, plausible: range, lookahead: int, skew_ms: float, *, is_wary: bool) -> Outlook:
+        """Estimate the partition's time from the ``plausible`` timestamps.
+
+        ``skew_ms`` is that of ``Merge``. With ``is_wary``, the time stays before a silence, as ``silences.py`` explains.
+        """
 
         def time_of(confirmation: Confirmation) -> int:
             return int(min(confirmation.wall_ms, confirmation.steady_ms + skew_ms))
@@ -152,23 +168,37 @@ class Inbox:
             if goal is None:
                 return Outlook(known, known)
             floors, paces = [time_of(goal)], [time_of(goal)]
-        for _, times, _ in self._batches:
-            first, after = bisect_left(times, plausible.start), bisect_right(times, plausible.stop)
-            if first < after:
-                floors.append(times[first])
-                paces.append(times[(first + after - 1) // 2])
+        if found := self._least_times(plausible):
+            floors.append(found.floor)
+            paces.append(found.pace)
         next_ms = self._batches[0].messages[0].timestamp()[1]
         # If the next timestamp is from the future, its record's time is unknown, so the clock must wait for that message.
-        if not paces or next_ms > min(paces) + delay_ms:
+        if not paces or next_ms > min(paces) + self._delay_ms:
             return Outlook(max(known, 1), known)  # No message can be taken while the clock is 0.
+        if is_wary and (start_ms := self._silences.start_before(next_ms)) is not None:
+            floors.append(start_ms)
+            paces.append(start_ms)
         return Outlook(max(known, min(floors)), max(known, min(next_ms, *paces)))
+
+    def _least_times(self, plausible: range) -> Outlook | None:
+        """Return the least plausible timestamp, and the least of the batches' medians."""
+        least = min(map(_least_of, self._batches))
+        if plausible.start <= least and max(map(_greatest_of, self._batches)) <= plausible.stop:
+            return Outlook(least, min(map(_median_of, self._batches)))  # The loop below takes several times as long.
+        floors, medians = [], []
+        for batch in self._batches:
+            first, after = bisect_left(batch.times, plausible.start), bisect_right(batch.times, plausible.stop)
+            if first < after:
+                floors.append(batch.times[first])
+                medians.append(batch.times[(first + after - 1) // 2])
+        return Outlook(min(floors), min(medians)) if floors else None
 
     def _append(self, messages: list[Any]) -> int:
         """Return the greatest timestamp."""
         times: list[int] = sorted([message.timestamp()[1] for message in messages])
         # One sample is enough, because the size only limits the memory.
         size = len(messages) * (_OVERHEAD_BYTES + len(messages[0].value() or b""))
-        self._batches.append(Batch(messages, times, size))
+        self._batches.append(Batch(messages, times, size, times[0], times[(len(times) - 1) // 2], times[-1]))
         self.size += size
         return times[-1]
 

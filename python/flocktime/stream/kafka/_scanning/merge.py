@@ -16,7 +16,7 @@ from typing import Any, Final, NamedTuple
 from flocktime.stream._scan.closings import RECONNECT_S
 from flocktime.stream.kafka._client.member import Fetched
 from flocktime.stream.kafka._running.timing import NO_TIME
-from flocktime.stream.kafka._scanning.inbox import Confirmation, Inbox, Outlook
+from flocktime.stream.kafka._scanning.inbox import Confirmation, Fingerprint, Inbox, Outlook
 
 #: In a backlog, this many bytes of a partition show its time. A shorter run of future timestamps cannot advance the clock.
 LOOKAHEAD_BYTES: Final = 8_000_000
@@ -77,9 +77,10 @@ class Merge:
         #: The moment at which an unnoticed outage may have ended, while the producers may still be reconnecting.
         self._blind_until: Now | None = now
 
-    def add(self, inbox: Inbox) -> None:
-        self.inboxes[inbox.number] = inbox
+    def add(self, number: int, position: int, last: Fingerprint | None) -> Inbox:
+        inbox = self.inboxes[number] = Inbox(number, position, last, self._delay_ms)
         self._lookahead = min(LOOKAHEAD_BYTES, TOTAL_BYTES // len(self.inboxes))
+        return inbox
 
     def receive(self, fetched: Fetched, now: Now) -> None:
         inbox = self.inboxes[fetched.number]
@@ -118,8 +119,9 @@ class Merge:
                 inbox.forget_confirmations()
         self._was_held = is_held
         plausible = range(max(1, self.clock - self._delay_ms), now.wall_ms)
+        is_wary = self.clock > 0 and self.ahead <= MOST_AHEAD
         self._outlooks = {
-            inbox: inbox.outlook(plausible, self._lookahead, self._delay_ms, self.skew_ms)
+            inbox: inbox.outlook(plausible, self._lookahead, self.skew_ms, is_wary=is_wary)
             for inbox in self.inboxes.values()
         }
         floor = min(outlook.floor for outlook in self._outlooks.values())
@@ -140,9 +142,9 @@ class Merge:
         batches = []
         for inbox, outlook in self._outlooks.items():
             if outlook.pace <= latest_ms and inbox.can_give(self._lookahead):
-                messages, times, _ = inbox.take()
-                batches.append(messages)
-                self._taken.append(times[: bisect_right(times, now.wall_ms + FUTURE_MS)])
+                batch = inbox.take()
+                batches.append(batch.messages)
+                self._taken.append(batch.times[: bisect_right(batch.times, now.wall_ms + FUTURE_MS)])
         self._set_clock(self.clock)
         return batches
 

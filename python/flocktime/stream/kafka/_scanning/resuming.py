@@ -17,7 +17,7 @@ from flocktime.stream.kafka._client.group import Group, losses_at
 from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._outcomes import RecordsDeleted
 from flocktime.stream.kafka._scanning.feed import ScanFeed
-from flocktime.stream.kafka._scanning.inbox import Fingerprint, Inbox
+from flocktime.stream.kafka._scanning.inbox import Fingerprint
 from flocktime.stream.kafka._scanning.merge import Merge, Now
 
 _NEW_TABLE: Final = "To compute the states again from the messages that Kafka has, use a new group.id and a new table"
@@ -25,6 +25,9 @@ _NEW_TABLE: Final = "To compute the states again from the messages that Kafka ha
 _LATEST_MS: Final = 253_402_300_800_000
 #: The wall clock has not been set if its distance from the monotonic clock has changed by less than this.
 _DRIFT_MS: Final = 1_000
+
+#: A partition's number, its next offset, and the last message that was read if Kafka still has it.
+Start = tuple[int, int, Fingerprint | None]
 
 
 class Position(NamedTuple):
@@ -69,7 +72,7 @@ class Position(NamedTuple):
         return self.clock
 
 
-def first_inboxes(topic: Topic, feed: ScanFeed, details: ProgressDetails, now: Now) -> list[Inbox]:
+def first_starts(topic: Topic, feed: ScanFeed, details: ProgressDetails, now: Now) -> list[Start]:
     """Begin at the oldest messages. Raise ``RecordsDeleted`` if Kafka has deleted messages after the scan's ``since``."""
     oldest = {number: low for number, (low, _) in topic.ranges(topic.numbers).items()}
     if deleted := sum(oldest.values()):
@@ -82,10 +85,10 @@ def first_inboxes(topic: Topic, feed: ScanFeed, details: ProgressDetails, now: N
         cause = f"the table has no states, and Kafka has deleted messages of {topic.name}"
         refuse_gap(feed.engine, until_ms + feed.timing.wait_ms, RecordsDeleted, cause)
         details.gap_until_ms = until_ms
-    return [Inbox(number, low) for number, low in oldest.items()]
+    return [(number, low, None) for number, low in oldest.items()]
 
 
-def resumed_inboxes(group: Group, position: Position, details: ProgressDetails, now: Now) -> list[Inbox]:
+def resumed_starts(group: Group, position: Position, details: ProgressDetails, now: Now) -> list[Start]:
     """Continue at the stored offsets. Raise ``RecordsDeleted`` if the topic does not continue there."""
     topic = group.topic
     if position.topic_id != topic.id:
@@ -109,7 +112,7 @@ def resumed_inboxes(group: Group, position: Position, details: ProgressDetails, 
     retained = {
         number: Fingerprint(*last) for number, _, last in position.partitions if last and last[0] >= ranges[number][0]
     }
-    return [Inbox(number, offset, retained.get(number)) for number, offset in offsets.items()]
+    return [(number, offset, retained.get(number)) for number, offset in offsets.items()]
 
 
 def lost_messages(topic: Topic, number: int) -> RecordsDeleted:
