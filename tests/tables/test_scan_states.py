@@ -70,6 +70,15 @@ def test_a_discarded_checkpoint_replaces_the_rows(database, cluster):
     assert database.rows() == rows
 
 
+def test_the_warning_about_readers_names_the_table(database, cluster, caplog):
+    """Whoever follows its advice must not leave the states readable."""
+    with suppress(psycopg.errors.DuplicateObject):
+        database.sql("CREATE ROLE charts")
+    database.sql("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO charts")
+    follow(database.url, cluster)
+    assert "flocktime_checkpoints, flocktime_states and flocktime_asides: charts." in caplog.text
+
+
 def test_the_table_gets_the_grants_of_the_checkpoints(database, cluster):
     """A role that cannot create it is refused with advice, unless it runs no scan. A dashboard stays locked out."""
     for role in "charts", "scanner":

@@ -44,6 +44,8 @@ class Setup(NamedTuple):
     has_rows: bool
     #: The read-only roles that can read the data of events. It is empty unless a table with such data was created.
     readers: list[str]
+    #: The tables with such data.
+    private_tables: list[str]
 
 
 def set_up(store: Store, partitions: list[int], *, has_numbers: bool, keeps_asides: bool, keeps_states: bool) -> Setup:
@@ -71,7 +73,10 @@ def set_up(store: Store, partitions: list[int], *, has_numbers: bool, keeps_asid
     readers = []
     if new or "flocktime_checkpoints" in missing:
         readers = [role for (role,) in database.execute(database.SELECT_READERS)]
-    return Setup(not columns, has_rows, readers)
+    private = ["flocktime_checkpoints", asides.TABLE]
+    if keeps_states or (states.TABLE,) in found:
+        private.insert(1, states.TABLE)
+    return Setup(not columns, has_rows, readers, private)
 
 
 def _optional(keeps_asides: bool, keeps_states: bool) -> dict[str, _Optional]:
@@ -79,13 +84,15 @@ def _optional(keeps_asides: bool, keeps_states: bool) -> dict[str, _Optional]:
     return {name: table for name, table in _OPTIONAL.items() if is_needed[name]}
 
 
-def warn_of_readers(readers: list[str]) -> None:
+def warn_of_readers(setup: Setup) -> None:
     """Only warn, because a backup role looks like a dashboard's role, and its ``pg_dump`` needs every table."""
-    if readers:
+    if setup.readers:
         logger("flocktime.stream").warning(
-            "these read-only roles can read the data of events in flocktime_checkpoints and flocktime_asides: %s. "
+            "these read-only roles can read the data of events in %s and %s: %s. "
             "Revoke that access, except from a role that takes backups",
-            ", ".join(readers),
+            ", ".join(setup.private_tables[:-1]),
+            setup.private_tables[-1],
+            ", ".join(setup.readers),
         )
 
 
