@@ -5,6 +5,7 @@ import json
 import pytest
 
 import flocktime.stream as fs
+from flocktime.stream.redis._collecting.lease import Lease
 from flocktime.stream.redis._entries import Batch
 from tests.redis_streams.collecting import CHECKPOINT
 from tests.redis_streams.following import FUTURE, follow_fixture, source_fixture  # noqa: F401
@@ -67,6 +68,20 @@ def test_an_outage_while_no_collector_runs_fires_no_false_alarm(client, read_at)
     for second in range(50, 100, 5):
         send(client, "b", "paid", second)
     assert read_at(100)["a"] == ["paid"]
+
+
+def test_a_second_outage_does_not_use_up_the_time_to_reconnect(client, read_at, monkeypatch):
+    """Redis is back from 30 to 31 s, when only another writer notices. The payment arrives 4 s after the second outage."""
+    monkeypatch.setattr(Lease, "take_silence", lambda _: (10, True))
+    send(client, "a", "placed", 0)
+    read_at(2)
+    send(client, "b", "paid", 30)
+    read_at(30, 31)
+    send(client, "b", "paid", 43)
+    assert read_at(43, 46) == {}
+    send(client, "a", "paid", 15, arrival=47)
+    monkeypatch.setattr(Lease, "take_silence", lambda _: (0.2, False))
+    assert read_at(*watched(47, 56))["a"] == ["paid"]
 
 
 def test_timers_fire_although_every_read_is_slow(client, read_at):

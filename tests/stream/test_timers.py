@@ -101,7 +101,7 @@ def test_a_failed_timer_leaves_the_state_and_names_its_key():
     assert [(each.record, each.reason, type(each.error)) for each in found] == [
         ({"key": "a", "timer": time}, "bad", KeyError) for time in (5, 12)
     ]
-    with pytest.raises(ValueError, match=r"on_timer has failed.*typo"):
+    with pytest.raises(ValueError, match=r"on_timer has failed .a timer at 5.*typo"):
         list(query.run([event(0, "")]))
 
 
@@ -115,7 +115,7 @@ def test_an_invalid_timer_makes_its_record_bad(wait):
 
 def test_a_timer_needs_on_timer():
     """Both for a step that sets a timer, and for a saved run with a pending timer."""
-    with pytest.raises(ValueError, match="If the scan has on_timer"):
+    with pytest.raises(ValueError, match="the third sets a timer: pass on_timer="):
         list(orders(on_timer=None).run([event(0, "placed")]))
     run = orders().start()
     run.feed([event(0, "placed"), event(9, "address")])

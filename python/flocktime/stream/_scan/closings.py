@@ -55,8 +55,9 @@ class Closings:
         self._postponed: dict[int, Any] = {}
         self.gaps: dict[Any, Any] = {}
         self._grace = delay + scale.ticks(RECONNECT_S)
-        #: Two arrivals within gaps. The first is trusted, and the second replaces it once ``_grace`` has passed.
-        self._marks = (BEFORE_ALL, BEFORE_ALL)
+        #: Two arrivals within gaps, and a duration. The first arrival is trusted. The second replaces it once the writers have
+        #: had that much further time to reconnect.
+        self._marks = (BEFORE_ALL, BEFORE_ALL, 0)
         #: The end of the latest gap. A window that was due earlier counts its pause from this time.
         self._resumed_at = BEFORE_ALL
         #: Until this time, every record is suspect.
@@ -137,10 +138,20 @@ class Closings:
                 del self.gaps[start]
         # Only the first arrival of each second counts, because the fast path hides others.
         is_first = clock >= self.heard_until or self.heard_until == AFTER_ALL
-        if is_first and self._marks[1] + self._grace <= clock < self._resumed_at:
-            self._marks = (self._marks[1], clock)
-            return True
-        return False
+        if not is_first or clock >= self._resumed_at:
+            return False
+        trusted, candidate, remaining = self._marks
+        silence = max(clock - self.heard_until, 0)
+        remaining -= self._second
+        if (
+            silence < RECONNECT_S * self._second
+        ):  # A longer silence may be another outage, in which no writer can reconnect.
+            remaining -= silence
+        if remaining > 0:
+            self._marks = (trusted, candidate, remaining)
+            return False
+        self._marks = (candidate, clock, self._grace)
+        return True
 
     def is_calm(self, number: int, clock: Any) -> bool:
         """Whether ``note_arrival`` would change nothing for any record of this window, from now up to ``heard_until``."""

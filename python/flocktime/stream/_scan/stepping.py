@@ -163,10 +163,13 @@ class Stepper:
         """Check what a function has returned at ``time``. Return the state with the output, and the key's timer."""
         if isinstance(returned, tuple) and len(returned) == 2:
             return returned, timer
-        if not isinstance(returned, tuple) or len(returned) != 3 or self._on_timer is None:
+        if not isinstance(returned, tuple) or len(returned) != 3:
             raise TypeError(
-                f"{name} must return a tuple of the new state and an output or None, not {short_repr(returned)}. "
-                "If the scan has on_timer, a third value sets the timer"
+                f"{name} must return a tuple of the new state and an output or None, not {short_repr(returned)}"
+            )
+        if self._on_timer is None:
+            raise TypeError(
+                "step has returned three values, but the third sets a timer: pass on_timer=, or return two values"
             )
         state, output, seconds = returned
         if seconds is None:

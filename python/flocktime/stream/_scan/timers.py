@@ -98,7 +98,7 @@ class Timed(Scanned):
         if endless:
             logger("flocktime.stream").warning(
                 "the input has ended, and the timers of %s keys keep repeating, so each has fired only once more. "
-                "For later outputs, end the input with a later record, or call tick() before finish()",
+                "For later outputs, end the input with a later record that passes the query's filters",
                 f"{len(endless):,}",
             )
         return True

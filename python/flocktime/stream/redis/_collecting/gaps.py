@@ -24,7 +24,8 @@ _AHEAD_MS: Final = 300
 _SHORTEST_MS: Final = 500
 #: A writer pauses for about this long before it tries again, even after a short outage.
 _RETRY_MS: Final = 1000
-#: Gaps that begin within this time are joined. Joining all gaps would stop the timers of a collector that is always slow.
+#: Overlapping gaps are joined after a failed call, or if they begin within this time. Joining all of them would stop the timers
+#: of a collector that is always slow.
 _JOINED_MS: Final = 8000
 #: A replay needs only the gaps since its checkpoint.
 _MOST_GAPS: Final = 500
@@ -53,15 +54,17 @@ class Gaps:
 
     def note_read(self, now_ms: int) -> Steps[None]:
         """Record that Redis has answered at this time. Call this before the scan receives that answer's entries."""
+        silence_s, has_failed = self._lease.take_silence()
         if now_ms <= self._watched_ms:
             return
         fields: list[str | int] = ["watched", now_ms + _AHEAD_MS]
         start, length_ms = self._watched_ms, now_ms - self._watched_ms
         if length_ms > _SHORTEST_MS:
-            # A client's backoff grows with the length of the outage.
-            reconnect_ms = min(_RETRY_MS + length_ms, 1000 * RECONNECT_S)
+            # A client's backoff grows with the length of the outage. Redis was up whenever it renewed the lease.
+            reconnect_ms = round(min(_RETRY_MS + min(length_ms, 1000 * silence_s), 1000 * RECONNECT_S))
             until = now_ms + reconnect_ms + round(1000 * self._scale.seconds(self._scan.delay))
-            if self._gaps and start < min(self._gaps[-1][0] + _JOINED_MS, self._gaps[-1][1]):
+            overlaps = bool(self._gaps) and start < self._gaps[-1][1]
+            if overlaps and (has_failed or start < self._gaps[-1][0] + _JOINED_MS):
                 start, earlier_until = self._gaps.pop()
                 until = max(until, earlier_until)
             self._add(start, until)

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 import os
 import shlex
 from contextlib import suppress
@@ -75,6 +76,10 @@ class Lease:
         #: first time.
         self._serial = 0
         self._is_reachable = True
+        #: Whether a call has failed, and the longest time between two answers. ``take_silence`` resets both.
+        self._has_failed = False
+        self._longest_silence_s = 0.0
+        self._answered_at = -math.inf
         self._renew_at = 0.0
         self._shorten_at = 0.0
 
@@ -137,7 +142,9 @@ class Lease:
         while True:
             self._is_reachable = True
             try:
-                return (yield from awaited(self._evaluate(script, *arguments)))
+                reply = yield from awaited(self._evaluate(script, *arguments))
+                self._note_answer()
+                return reply
             except Exception as error:
                 raise_interrupt(error)
                 if explanation := explain_mistake(error, self.stream, self.key):
@@ -145,12 +152,24 @@ class Lease:
                 if script == scripts.CLAIM:
                     self._raise_if_damaged(error)
                 self._is_reachable = False
+                self._has_failed = True
                 # If no call has ever succeeded, do not retry, because the address or the password is probably wrong.
                 if not self._serial:
                     raise
                 self._warn_of_retry(error, arguments)
                 yield from awaited(leave_replica(self._client, error))
             yield from self.pause()
+
+    def _note_answer(self) -> None:
+        now = monotonic()
+        self._longest_silence_s = max(self._longest_silence_s, now - self._answered_at)
+        self._answered_at = now
+
+    def take_silence(self) -> tuple[float, bool]:
+        """Return the longest time between two answers since the previous call, in seconds, and whether a request has failed."""
+        found = self._longest_silence_s, self._has_failed
+        self._longest_silence_s, self._has_failed = 0.0, False
+        return found
 
     def pause(self) -> Steps[None]:
         """Wait before another attempt, or raise ``Stopped``."""
