@@ -3,7 +3,6 @@
 import logging
 from collections import Counter
 from concurrent.futures import ThreadPoolExecutor
-from contextlib import contextmanager
 from itertools import count
 from types import SimpleNamespace
 from unittest.mock import patch
@@ -11,16 +10,18 @@ from unittest.mock import patch
 import pytest
 
 pytest.importorskip("confluent_kafka")
+pytest.importorskip("psycopg")
+
+import psycopg
 
 import flocktime.stream as fs
 from flocktime.stream._table import transactions
 from flocktime.stream.kafka import _reader
 from tests.kafka_fake.cluster import START_MS, Cluster
 from tests.tables.claiming import transactions_on
+from tests.tables.failing import FAULTS, FailingRequest, intercepted
 from tests.tables.watching import WAITING_FOR_US
 from tests.waiting import until
-
-psycopg = pytest.importorskip("psycopg")
 
 pytestmark = pytest.mark.processes
 in_postgresql_only = pytest.mark.parametrize("database", ["postgresql"], indirect=True)
@@ -63,18 +64,6 @@ def poll_number(cluster):
 
 def closed_keys(database):
     return sorted(int(key) for [key] in database.sql("SELECT key FROM results WHERE kind = 'on-time'"))
-
-
-@contextmanager
-def intercepted(function):
-    """Pass each request of the collector to ``function``, with a function that executes the request."""
-    execute = psycopg.ClientCursor.execute
-
-    def replacement(cursor, request):
-        function(cursor, request, lambda: execute(cursor, request))
-
-    with patch.object(psycopg.ClientCursor, "execute", replacement):
-        yield
 
 
 @in_postgresql_only
@@ -320,41 +309,8 @@ def test_a_split_key_is_reported_in_any_partition(new_cluster, database, caplog,
     assert caplog.text.count("partial rows from several partitions for the key 'split'") == 1
 
 
-class FailingRequest:
-    """Fails one request of a collector, before or after the server has executed it. The next connection may be refused."""
-
-    def __init__(self, number, fault):
-        self._number = number
-        self._fault = fault
-        self._requests = count()
-        self._connect = psycopg.connect
-        self._refusals = 0
-        self.has_failed = False
-
-    def request(self, cursor, _request, execute):
-        if next(self._requests) != self._number:
-            execute()
-            return
-        self.has_failed = True
-        if self._fault.startswith("after"):
-            execute()
-        if self._fault.endswith("cancelled"):
-            cursor.connection.execute("SET LOCAL statement_timeout = 1; SELECT pg_sleep(300)")
-        self._refusals = 2 if self._fault.endswith("outage") else 0
-        cursor.connection.close()
-        raise psycopg.OperationalError("the connection is lost")
-
-    def connect(self, *arguments, **options):
-        if self._refusals:
-            self._refusals -= 1
-            raise psycopg.OperationalError("connection refused")
-        return self._connect(*arguments, **options)
-
-
 @in_postgresql_only
-@pytest.mark.parametrize(
-    "fault", ["before: lost", "before: outage", "before: cancelled", "after: lost", "after: outage"]
-)
+@pytest.mark.parametrize("fault", FAULTS)
 def test_each_request_fails(new_cluster, database, fault):
     """The rows, the counts and the offsets are the same as without the fault, and the collector stays in its group.
 

@@ -34,10 +34,12 @@ def all_thread_switches(session: nox.Session) -> None:
 
 @nox.session(requires=["optimised", "kafka_jars"], allow_parallel=False)
 def all_requests(session: nox.Session) -> None:
-    """Fails the requests to Redis, PostgreSQL and Kafka in turn."""
+    """Fails the requests to Redis, PostgreSQL and Kafka in turn, and kills the brokers and collectors of a scan."""
     tests = ["tests/redis_streams/sweep", "tests/tables/test_shared_transactions.py"]
+    tests += ["tests/tables/test_scan_requests.py", "tests/kafka_fake/test_scan_histories.py"]
     pytest(session, OPTIMISED, *tests, "--campaign", "--dist=load", workers=4, name="all_requests-redis")
     pytest(session, OPTIMISED, "tests/kafka/sweep", "--campaign", workers=0, name="all_requests-kafka", **KAFKA)
+    pytest(session, OPTIMISED, "tests/kafka/test_scans.py", "--campaign", workers=0, name="all_requests-scans", **KAFKA)
 
 
 @nox.session(requires=["optimised"], allow_parallel=False)

@@ -7,6 +7,7 @@ from itertools import product
 from typing import Any
 
 import flocktime.stream as fs
+from tests.kafka_fake.timed_scan import timed_scan
 
 #: Each pump has its own partition, with the same number.
 PARTITIONS = (0, 1)
@@ -41,6 +42,7 @@ class Scenario:
 
     Attributes:
         has_sessions: Whether the query has sessions instead of tumbling windows.
+        is_scan: Whether the query is a scan with timers, whose trials have their own messages.
         fails_resume: Whether the second run goes through the relay, instead of the first run.
         is_trimmed: Whether old messages are deleted before each run, as retention does.
         has_second_member: Whether the first collector keeps running, so that the second run takes a partition from it.
@@ -50,6 +52,7 @@ class Scenario:
 
     name: str
     has_sessions: bool = False
+    is_scan: bool = False
     fails_resume: bool = True
     is_trimmed: bool = False
     has_second_member: bool = False
@@ -57,6 +60,8 @@ class Scenario:
     config: dict[str, Any] = field(default_factory=_CLASSIC.copy)
 
     def query(self) -> fs.Query:
+        if self.is_scan:
+            return timed_scan()
         window = fs.Session(900) if self.has_sessions else fs.Tumbling(3600)
         stream = fs.Stream(time="at", unit="ms", max_delay=MAX_DELAY_S).filter(lambda record: record["is_wanted"])
         return stream.window(window, by="pump").agg(n=fs.count())
@@ -97,6 +102,8 @@ SCENARIOS = [
     Scenario("postgresql-sessions", has_sessions=True, has_second_member=True, in_postgresql=True),
     # With this protocol, the broker sets the session timeout and the heartbeat interval.
     Scenario("consumer-protocol", config=_LIMITS | {"group.protocol": "consumer"}),
+    Scenario("scan-resume", is_scan=True),
+    Scenario("scan-first", is_scan=True, fails_resume=False, in_postgresql=True),
 ]
 
 #: Each fetch returns only one part of the messages, so the leaders can move between two parts.

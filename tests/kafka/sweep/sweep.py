@@ -15,6 +15,7 @@ from confluent_kafka import KafkaException
 from tests.kafka.broker import Broker
 from tests.kafka.sweep.checks import Wrong
 from tests.kafka.sweep.faults import LATE, OUTAGE, Fault
+from tests.kafka.sweep.scan_trial import ScanTrial
 from tests.kafka.sweep.scenarios import Scenario
 from tests.kafka.sweep.trial import Stalled, Trial
 from tests.waiting import LIMIT_S
@@ -95,7 +96,8 @@ class Sweep:
     def _perform(self, fault: Fault | None, patience_s: float) -> Outcome:
         faults = self.always if fault is None else [*self.always, fault]
         folder = Path(tempfile.mkdtemp(prefix=f"{fault}-", dir=self.folder))
-        trial = Trial(self.broker, self.scenario, faults, folder, patience_s, self.postgres)
+        kind = ScanTrial if self.scenario.is_scan else Trial
+        trial = kind(self.broker, self.scenario, faults, folder, patience_s, self.postgres)
         try:
             trial.perform()
         except Wrong as error:

@@ -89,7 +89,10 @@ def test_each_request_fails(scenario, broker, postgres, tmp_path, check_trials):
     """The rows equal a batch, each aside is stored once, the progress is never ahead, and the log never advises a reset."""
     sweep = Sweep(broker, scenario, tmp_path, postgres=postgres)
     seen = sweep.count_requests()
-    assert {"Metadata", "ListOffsets", "OffsetFetch", "Fetch"} <= seen.keys(), "the collector has bypassed the relay"
+    needed = {"Metadata", "ListOffsets", "Fetch"}
+    if scenario.fails_resume or not scenario.is_scan:  # A new scan ignores the offsets of its group.
+        needed.add("OffsetFetch")
+    assert needed <= seen.keys(), "the collector has bypassed the relay"
     check_trials(sweep, failures(seen))
 
 

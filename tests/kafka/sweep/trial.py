@@ -5,6 +5,7 @@ from __future__ import annotations
 import time
 from collections.abc import Callable
 from contextlib import suppress
+from functools import cached_property
 from pathlib import Path
 from uuid import uuid4
 
@@ -57,30 +58,21 @@ class Trial:
         self._topic = TOPIC_PREFIX + self._group
         self._storage = InSQLite(folder) if postgres is None else InPostgreSQL(postgres)
         self._faults = faults
-        self._batch = checks.batch_rows(scenario)
         self._sent = list[checks.Sent]()
         self._collectors = list[Collector]()
         self.restarts = 0
         self.relay = Relay(broker.address, faults, lambda: broker.move_leaders(self._topic))
+
+    @cached_property
+    def _batch(self) -> set[checks.Row]:
+        return checks.batch_rows(self._scenario)
 
     def perform(self) -> None:
         """Raises ``Wrong``, ``Stalled``, or ``KafkaException`` if a request of the test itself fails."""
         (self._folder / LOG).touch()
         try:
             self._broker.create(self._topic, len(PARTITIONS), retention_ms="-1", message_timestamp_after_max_ms="0")
-            if self._scenario.has_second_member:
-                self._with_second_member()
-            elif self._scenario.fails_resume:
-                self._run(self._broker.address, PARTS[:1], FIRST_OFFSETS[0])
-                self._run(self.relay.address, PARTS[1:], FIRST_OFFSETS[1])
-            else:
-                self._run(self.relay.address, PARTS[:2], FIRST_OFFSETS[0])
-                self._run(self._broker.address, PARTS[2:], FIRST_OFFSETS[1])
-            final = until(self._checked_snapshot)
-            checks.check_final_rows(final, self._batch)
-            checks.check_final_asides(final)
-            if self._scenario.in_postgresql and not self._faults:
-                assert self._storage.has_shared_a_transaction()
+            self._play()
         finally:
             for collector in self._collectors:
                 collector.process.kill()
@@ -88,6 +80,21 @@ class Trial:
             self._storage.close()
             with suppress(KafkaException):  # This only saves the broker's memory, and must not hide a wrong result.
                 self._broker.delete(self._topic)
+
+    def _play(self) -> None:
+        if self._scenario.has_second_member:
+            self._with_second_member()
+        elif self._scenario.fails_resume:
+            self._run(self._broker.address, PARTS[:1], FIRST_OFFSETS[0])
+            self._run(self.relay.address, PARTS[1:], FIRST_OFFSETS[1])
+        else:
+            self._run(self.relay.address, PARTS[:2], FIRST_OFFSETS[0])
+            self._run(self._broker.address, PARTS[2:], FIRST_OFFSETS[1])
+        final = until(self._checked_snapshot)
+        checks.check_final_rows(final, self._batch)
+        checks.check_final_asides(final)
+        if self._scenario.in_postgresql and not self._faults:
+            assert self._storage.has_shared_a_transaction()
 
     def _run(self, address: str, parts: tuple[list[int], ...], first_offset: int) -> None:
         """Run a collector. It finds the first part in the topic, and gets each further part when it is idle."""
