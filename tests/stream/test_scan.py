@@ -182,6 +182,8 @@ def test_a_query_and_its_run_can_be_pickled():
     run.feed([event(1), event(9)])
     assert outputs(pickle.loads(pickle.dumps(run)).finish()) == [2]
     assert totals() == totals() != totals(initial=1)
+    for query in totals(), totals(any_order=True), totals(on_timer=add):
+        assert pickle.loads(pickle.dumps(query)) == deepcopy(query) == query
 
 
 @pytest.mark.parametrize(
