@@ -34,10 +34,11 @@ def check_runs(database, monkeypatch, failing):
     monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + cluster.now)
     monkeypatch.setattr(time, "sleep", lambda seconds: setattr(cluster, "now", cluster.now + seconds))
     random, events = Random(1), []
-    with intercepted(failing.request), patch.object(psycopg, "connect", failing.connect):
+    with intercepted(failing.request):
         for seconds in 12, 40:
             send(cluster, random, events)
-            with database.table(run=None) as table:
+            # Only reconnections are refused, because ``Table`` raises an error if its first connection fails.
+            with database.table(run=None) as table, patch.object(psycopg, "connect", failing.connect):
                 table.follow(cluster.results(timed_scan(), seconds))
     assert parse_stored(*map(database.sql, selects("results"))) == Stored(plain_loop(events), [], [])
     assert database.sql("SELECT sum(records) FROM flocktime_progress") == [(len(events),)]
