@@ -3,7 +3,7 @@
 The command installs its interpreters and packages into ``.check/publish``, runs the jobs of ``plan.py``, and fills the tables of
 the pages and the README. It then lists the figures that differ from the previous records. Run it on an idle machine.
 
-Takes 30 min. Needs Linux, root, micromamba, Rust, PostgreSQL, redis-server, Java 25 and Maven.
+Takes 35 min. Needs Linux, root, micromamba, Rust, PostgreSQL, redis-server, Java 25 and Maven.
 """
 
 from __future__ import annotations
@@ -58,10 +58,10 @@ def _install(page: str) -> None:
     for environment in sorted({job.environment for job in PAGES[page].values()}):
         _say(f"install: Python {environment.name} and this tree")
         environments.install(environment)
-    if page in ("state", "engines"):
+    if page in ("state", "totals", "engines"):
         _say("install: Bytewax")
         environments.install_bytewax()
-    if page in ("distance", "engines"):
+    if page in ("distance", "totals", "engines"):
         _say("install: Apache Kafka")
         environments.install_kafka()
 

@@ -24,6 +24,7 @@ PROGRAMS = {
     "state": {},
     "parts": POSTGRES_PROGRAMS | REDIS_PROGRAMS,
     "distance": POSTGRES_PROGRAMS | REDIS_PROGRAMS | KAFKA_PROGRAMS,
+    "totals": POSTGRES_PROGRAMS | KAFKA_PROGRAMS,
     "engines": POSTGRES_PROGRAMS | KAFKA_PROGRAMS,
 }
 COMMON_PROGRAMS = {
@@ -45,7 +46,7 @@ def check_machine(page: str) -> None:
     missing = [f"{program} ({source})" for program, source in needed.items() if not shutil.which(program)]
     if missing:
         raise PublishError(f"install these programs first: {', '.join(missing)}")
-    if page in ("distance", "engines") and os.geteuid() != 0:
+    if page in ("distance", "totals", "engines") and os.geteuid() != 0:
         raise PublishError(f"the page {page!r} needs root for a network namespace: run as root, or name another page")
 
 

@@ -74,6 +74,9 @@ PAGES = {
         "at rest": Job(GIL, "benches at_rest"),
     },
     "state": {"scan": Job(ENGINES, "benches comparison.scan")},
+    "totals": {
+        "totals": Job(ENGINES, "benches comparison.kafka_to_postgres --shapes totals,many_totals"),
+    },
     "engines": {
         "windows": Job(ENGINES, "benches comparison.stream"),
         "nexmark": Job(ENGINES, "benches comparison.nexmark --turns 5"),

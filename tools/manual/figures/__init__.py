@@ -3,8 +3,8 @@
 A document marks a generated block with ``<!-- figures: NAME -->`` and ``<!-- end -->``. ``NAME`` is a function in ``parts.py`` or
 ``engines.py`` that yields the rows of a table, or ``run`` for the paragraph that names the version and the machine.
 
-``conditions.py``, ``distance.py`` and ``state.py`` fill sections of the same documents, but each has its own run. Their blocks
-begin with the module's name, as in ``<!-- distance figures: NAME -->``.
+``conditions.py``, ``distance.py``, ``state.py`` and ``totals.py`` fill sections of the same documents, but each has its own run.
+Their blocks begin with the module's name, as in ``<!-- distance figures: NAME -->``.
 """
 
 from __future__ import annotations
@@ -15,7 +15,7 @@ from pathlib import Path
 from types import ModuleType
 from typing import NamedTuple
 
-from tools.manual.figures import conditions, distance, engines, parts, state
+from tools.manual.figures import conditions, distance, engines, parts, state, totals
 from tools.manual.figures.cells import Figure, markdown
 from tools.manual.figures.runs import ROOT, Run
 
@@ -53,6 +53,7 @@ PAGES = {
     ),
     "engines": Page(engines, ("docs/reference/stream-engines.md",), "Unless a section names another run, all figures"),
     "state": Page(state, ("docs/reference/stream-engines.md",), "The figures in this section", "state figures"),
+    "totals": Page(totals, ("docs/reference/stream-engines.md",), "The figures in this section", "totals figures"),
 }
 
 
