@@ -5,6 +5,7 @@ import pytest
 import flocktime.stream as fs
 from flocktime.stream.kafka import RecordsDeleted
 from tests.compare.topic import at
+from tests.kafka_fake.cluster import START_MS
 
 #: A scan waits for the producers after its start, so its collector must run for this long.
 RUNNING_S = 20
@@ -44,6 +45,16 @@ def test_a_view_switches_between_two_scans(topic):
     assert differences(topic.compare()) == [60, 60, 0, 0]
     assert "too late" in topic.compare(620)["problem"]
     topic.switch(300)
+    assert topic.rows_by_user("new_view") == {"ann": 60, "bot": 60}
+
+
+def test_a_cut_follows_the_since_of_the_new_scan(topic):
+    """The new scan has no rows before 12:05, so an earlier cut would remove rows from the view."""
+    topic.follow("old", totals(), RUNNING_S)
+    topic.cluster.oldest[:] = [12, 12]
+    topic.follow("new", totals(since=START_MS + 300_000), RUNNING_S)
+    assert topic.compare()["earliest_cut"] >= at(300)
+    topic.switch(310)
     assert topic.rows_by_user("new_view") == {"ann": 60, "bot": 60}
 
 
