@@ -3,7 +3,7 @@
 The command installs its interpreters and packages into ``.check/publish``, runs the jobs of ``plan.py``, and fills the tables of
 the pages and the README. It then lists the figures that differ from the previous records. Run it on an idle machine.
 
-Takes 35 min. Needs Linux, root, micromamba, Rust, PostgreSQL, redis-server, Java 25 and Maven.
+Takes 40 min. Needs Linux, root, micromamba, Rust, PostgreSQL, redis-server, Java 25 and Maven.
 """
 
 from __future__ import annotations

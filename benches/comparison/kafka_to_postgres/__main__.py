@@ -4,7 +4,7 @@ The engines read the same topic in turns, and must store the same rows. The limi
 the collector and PostgreSQL together. In the live shapes, flocktime and Pathway keep up with a producer instead. In the shapes
 of running totals, flocktime, Bytewax and Quix Streams keep a durable state for each key.
 
-Takes 15 min. Needs root, PostgreSQL, Java 25, KAFKA_JARS and the engines in benches/comparison/README.md.
+Takes 20 min. Needs root, PostgreSQL, Java 25, KAFKA_JARS and the engines in benches/comparison/README.md.
 """
 
 from __future__ import annotations
