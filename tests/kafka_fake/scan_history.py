@@ -89,7 +89,8 @@ class Producers:
         self._random = random
         self._totals = totals
         self._is_keyed = random.random() < 0.5
-        self.future_share = random.choice([0, 0.01])
+        self._is_dated_by_broker = random.random() < 0.3
+        self.future_share = 0 if self._is_dated_by_broker else random.choice([0, 0.01])
         self.spread_s = random.choice([MAX_DELAY_MS / 1000, MAX_DELAY_MS / 1000, 20])
         self.sent = []
         self.delayed = set()
@@ -139,7 +140,11 @@ class Producers:
     def _reconnect(self, second):
         for producer in sorted(range(_PRODUCERS), key=self._reconnects_at.__getitem__):
             while self._backlogs[producer] and self._reconnects_at[producer] <= second:
-                self._append(self._backlogs[producer].pop(0))
+                message = self._backlogs[producer].pop(0)
+                if self._is_dated_by_broker:
+                    message = message._replace(ms=START_MS + int(1000 * self._reconnects_at[producer]))
+                    self._totals["delayed messages with the broker's time"] += 1
+                self._append(message)
 
     def _message(self, ms, event):
         cluster, random = self._cluster, self._random

@@ -10,6 +10,7 @@ from tests.kafka_fake.timed_scan import MAX_DELAY_MS, expected_outcomes
 _MISHAPS = (
     *("crashes", "frozen collectors", "added partitions", "future timestamps"),
     *("restored databases", "moved offsets", "outages", "trims", "wrong clocks"),
+    "delayed messages with the broker's time",
 )
 
 

@@ -69,7 +69,9 @@ class Position(NamedTuple):
         """Return a time that has certainly come. On the same machine, the monotonic clock has measured the downtime."""
         if abs(now.wall_ms - now.steady_ms - self.boot_ms) < _DRIFT_MS:
             return max(self.clock, int(self.skew_ms + now.steady_ms))
-        return self.clock
+        # The clock may have stayed far behind the messages that were taken, and no further message may arrive to show that.
+        newest_ms = max((last[2] for _, _, last in self.partitions if last), default=0)
+        return max(self.clock, min(newest_ms, now.wall_ms))
 
 
 def first_starts(topic: Topic, feed: ScanFeed, details: ProgressDetails, now: Now) -> list[Start]:
