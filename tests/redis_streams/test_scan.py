@@ -456,3 +456,6 @@ def test_compare_shows_whether_two_scans_agree(client, database, source, capsys,
     found = json.loads(capsys.readouterr().out)
     equal, changed = (sum(period[kind] for period in found["periods"]) for kind in ("equal", "changed"))
     assert (equal > 0, changed > 0) == (not is_trimmed, is_trimmed)
+    if is_trimmed:  # An earlier cut would remove rows from the view.
+        [(details,)] = database.sql("SELECT CAST(details AS text) FROM flocktime_progress WHERE table_name = 'new'")
+        assert json.loads(details)["gap_until_ms"] == FUTURE + 200_000

@@ -15,6 +15,7 @@ from flocktime.stream._engine.asides import log_some
 from flocktime.stream._engine.engine import Engine
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._saving.damage import Damage, checked_field, is_number
+from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream._stopping import LEASE_S, Stopped
 from flocktime.stream._table.aside_cells import described, record_json
 from flocktime.stream._table.asides import ADVICE
@@ -112,6 +113,9 @@ class TableSink:
             # An emptied Redis reports no deletion, so even the oldest entry can follow a gap.
             if oldest_ms > self._progress.details.loss_ms:
                 gap_until_ms = oldest_ms
+        windows = self._engine.windows
+        if isinstance(windows, Scanned) and windows.since is not None:  # The scan has no rows before that time.
+            gap_until_ms = max(gap_until_ms, int(1000 * self._engine.scale.seconds(windows.since)))
         self._end_gap(gap_until_ms)
 
     def note_omitted(self, pane: Pane) -> None:
