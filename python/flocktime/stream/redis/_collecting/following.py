@@ -181,7 +181,10 @@ class TableSink:
         """
         state = self._checkpoints.state_of(engine)
         self.save_at = monotonic() + min(len(state) / STATE_BYTES_PER_S, LONGEST_PAUSE_S)
-        self._commit(StoredCheckpoint({"version": VERSION, **asdict(reached)}, state))
+        position = {"version": VERSION, **asdict(reached)}
+        if not reached.includes_lost_until:  # Only a scan that has continued from its database needs these fields.
+            del position["includes_lost_until"], position["includes_lost_records"]
+        self._commit(StoredCheckpoint(position, state))
         yield from self._checkpoints.save(state, reached, followed=reached.cursor)
 
     def _delete_previous_asides(self) -> Steps[None]:
