@@ -2,6 +2,8 @@
 
 import json
 import sys
+import threading
+import time
 from collections import deque
 from concurrent.futures import Future
 from contextlib import contextmanager
@@ -273,3 +275,16 @@ class Cluster:
         self.rebalances += 1
         self._is_joining = False
         self._on_assign(self, [SimpleNamespace(partition=number) for number in numbers])
+
+
+def replace_sleep(monkeypatch, pass_time):
+    """Replace ``time.sleep`` in this thread only. A thread of an earlier test would otherwise race through the simulated time."""
+    thread, sleep = threading.current_thread(), time.sleep
+
+    def dispatch(seconds):
+        if threading.current_thread() is thread:
+            pass_time(seconds)
+        else:
+            sleep(seconds)
+
+    monkeypatch.setattr(time, "sleep", dispatch)

@@ -13,7 +13,7 @@ from confluent_kafka import KafkaError
 import flocktime.stream as fs
 from flocktime.stream._scan import failures
 from flocktime.stream.kafka._scanning import inbox, merge
-from tests.kafka_fake.cluster import START_MS, Cluster, item
+from tests.kafka_fake.cluster import START_MS, Cluster, item, replace_sleep
 from tests.kafka_fake.timed_scan import MAX_DELAY_MS, parse_stored, random_event, selects, timed_scan
 
 YEAR_MS = 31_536_000_000
@@ -212,7 +212,7 @@ class History:
         # If a run happens to begin with failures, it suspects a typo and stores nothing for an hour.
         monkeypatch.setattr(failures, "_WITHHOLD_S", 20)
         monkeypatch.setattr(failures, "monotonic", lambda: self._cluster.now)
-        monkeypatch.setattr(time, "sleep", self._pass_time)
+        replace_sleep(monkeypatch, self._pass_time)
 
     def play(self):
         """Return what the tables contain, after a last collector has had the time to fire all timers."""

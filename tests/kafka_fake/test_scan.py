@@ -12,7 +12,7 @@ import flocktime.stream as fs
 from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream.kafka import RecordsDeleted, readers
 from flocktime.stream.kafka._scanning import inbox, merge, outbox
-from tests.kafka_fake.cluster import START_MS, Cluster, item
+from tests.kafka_fake.cluster import START_MS, Cluster, item, replace_sleep
 from tests.kafka_fake.collector import MINUTES, STREAM, Collector
 
 
@@ -41,7 +41,7 @@ class Shop(Collector):
         super().__init__(Cluster(monkeypatch, partitions=2), file)
         self.clock_error_s = 0
         monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + self.cluster.now + self.clock_error_s)
-        monkeypatch.setattr(time, "sleep", self.wait)
+        replace_sleep(monkeypatch, self.wait)
 
     def wait(self, seconds):
         self.cluster.now += seconds

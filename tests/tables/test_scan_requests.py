@@ -12,7 +12,7 @@ pytest.importorskip("psycopg")
 
 import psycopg
 
-from tests.kafka_fake.cluster import START_MS, Cluster
+from tests.kafka_fake.cluster import START_MS, Cluster, replace_sleep
 from tests.kafka_fake.timed_scan import Stored, parse_stored, plain_loop, random_event, selects, timed_scan
 from tests.tables.failing import FAULTS, FailingRequest, intercepted
 
@@ -32,7 +32,7 @@ def check_runs(database, monkeypatch, failing):
     database.sql("DROP SCHEMA public CASCADE; CREATE SCHEMA public")
     cluster = Cluster(monkeypatch, partitions=2)
     monkeypatch.setattr(time, "time", lambda: START_MS / 1000 + cluster.now)
-    monkeypatch.setattr(time, "sleep", lambda seconds: setattr(cluster, "now", cluster.now + seconds))
+    replace_sleep(monkeypatch, lambda seconds: setattr(cluster, "now", cluster.now + seconds))
     random, events = Random(1), []
     with intercepted(failing.request):
         for seconds in 12, 40:
