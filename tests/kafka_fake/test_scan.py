@@ -94,7 +94,7 @@ def running_shop_fixture(shop):
 
 
 def test_a_key_keeps_its_state_in_any_partition(running_shop):
-    """The order is that of the event times, also in an added partition and after a restart."""
+    """The scan steps records in event time order, also in an added partition and after a restart."""
     shop = running_shop
     shop.cluster.logs.append([])
     shop.cluster.oldest.append(0)

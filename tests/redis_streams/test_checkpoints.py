@@ -214,7 +214,7 @@ def test_a_session_that_has_lasted_a_day_is_reported_once(client, collect, caplo
 
 
 def test_all_missing_classes_are_reported_at_once(client, collect):
-    """The list also has the classes within other missing classes, and those of a record that waits in a scan."""
+    """The list also contains the classes within other missing classes, and the classes in a scan's waiting records."""
     record = SimpleNamespace(by=OrderedDict(a=deque([{Tenant("a")}])), plan=Plan.FREE, at=time(1, tzinfo=UTC))
     query = fs.Stream().scan(lambda state, _: (state, None), expire=None, every=3600)
     fill(client, 1, start=FUTURE)

@@ -71,7 +71,7 @@ def test_a_discarded_checkpoint_replaces_the_rows(database, cluster):
 
 
 def test_the_warning_about_readers_names_the_table(database, cluster, caplog):
-    """Whoever follows its advice must not leave the states readable."""
+    """An operator who follows the warning's advice also revokes access to the states."""
     with suppress(psycopg.errors.DuplicateObject):
         database.sql("CREATE ROLE charts")
     database.sql("ALTER DEFAULT PRIVILEGES IN SCHEMA public GRANT SELECT ON TABLES TO charts")

@@ -47,7 +47,9 @@ class KeySteps(Panes):
         return self._scale.show(start), self._scale.show(start + self.step), self._scale.epoch(start)
 
     def _close(self, number: int) -> None:
-        states, live, outcomes = self._states, self._states.live, self.outcomes
+        states = self._states
+        live = self._states.live
+        outcomes = self.outcomes
         start, end, epoch = self._bounds(number)
         waiting: Iterable[tuple[Any, list[Entry]]] = self.slices.get(number, {}).items()
         if self.is_out_of_time is not None:

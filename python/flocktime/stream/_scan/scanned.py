@@ -70,7 +70,9 @@ class Scanned(KeySteps):
         self._add_checked(entry, int(number), key, clock)  # ``int`` raises ValueError if the record's time is NaN.
 
     def _add_checked(self, entry: Entry, own: int, key: Any, clock: Any) -> None:
-        time, states, closings = entry[0], self._states, self.closings
+        time = entry[0]
+        states = self._states
+        closings = self.closings
         if self.since is not None and self._scale.moved(time, 0) < self.since:
             self.ignored += 1
             self.records += 1

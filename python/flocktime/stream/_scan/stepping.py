@@ -91,7 +91,9 @@ class Stepper:
 
     def run(self, carried: Carried, entries: list[Entry], may_stay_alive: bool = True) -> Stepped:  # noqa: PLR0912  # the hot loop
         """Apply sorted records to what a key carries. If this raises an exception, call ``recover``."""
-        step, idle_limit, has_timed_outputs = self._step, self.idle_limit, self.has_timed_outputs
+        step = self._step
+        idle_limit = self.idle_limit
+        has_timed_outputs = self.has_timed_outputs
         latest_time, latest_stamp, state, timer, fired = carried
         outputs: list[Any] = []
         alive = None

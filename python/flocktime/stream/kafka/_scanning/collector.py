@@ -77,7 +77,9 @@ class Collector:
 
     def resume(self, checkpoint: StoredCheckpoint | None, loads: Loads, aside: Callable[[Any], object] | None) -> None:
         """Continue from a checkpoint, or refuse to. Nothing has been stored if this raises an exception."""
-        feed, topic, details = self._feed, self._topic, self._lease.progress.details
+        feed = self._feed
+        topic = self._topic
+        details = self._lease.progress.details
         self._loads = loads
         self._states = StoredStates(loads)
         self._has_checkpoint = checkpoint is not None
@@ -211,7 +213,9 @@ class Collector:
 
     def _feed_next(self) -> bool:
         """Add the next messages to the scan, and return whether there were any."""
-        feed, merge, now = self._feed, self.merge, _now()
+        feed = self._feed
+        merge = self.merge
+        now = _now()
         feed.latest_ms = now.wall_ms + FUTURE_MS
         batches = merge.take(now)
         self._check_waiting()

@@ -155,7 +155,7 @@ class Inbox:
     def outlook(self, plausible: range, lookahead: int, skew_ms: float, *, is_wary: bool) -> Outlook:
         """Estimate the partition's time from the ``plausible`` timestamps.
 
-        ``skew_ms`` is that of ``Merge``. With ``is_wary``, the time stays before a silence, as ``silences.py`` explains.
+        ``Merge`` documents ``skew_ms``. With ``is_wary``, the time stays before a silence, as ``silences.py`` explains.
         """
 
         def time_of(confirmation: Confirmation) -> int:

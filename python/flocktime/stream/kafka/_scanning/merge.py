@@ -92,7 +92,7 @@ class Merge:
         was_idle = now.steady_ms - inbox.caught_up_ms < _BLIND_MS
         is_old = newest_ms < now.wall_ms - self._delay_ms - _BLIND_MS
         if was_idle and is_old and skew_ms > self.skew_ms + self._delay_ms:
-            self._hold(now)  # History is being loaded, and that of the other partitions may follow.
+            self._hold(now)  # History is being loaded, and the other partitions' history may follow.
         self.skew_ms = max(self.skew_ms, skew_ms)
 
     def note_ends(self, ends: dict[int, int], asked: Now, now: Now) -> None:

@@ -109,7 +109,9 @@ class Outbox:
                 # No aside is stored twice, so any unique text identifies it.
                 progress.kept.add_entry(aside, offset, f"{progress.token} {place}", aside.partition)
         progress.counts["records"] += self.messages
-        self._panes, self._asides, self.messages = [], [], 0
+        self._panes = []
+        self._asides = []
+        self.messages = 0
 
     def _fits(self) -> bool:
         if not self._has_fitted:

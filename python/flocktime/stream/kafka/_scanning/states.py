@@ -46,7 +46,9 @@ class StoredStates:
             TypeError, InvalidState: A restart could not load a key or a state.
         """
         check_keys(changes)
-        new, changed, deleted = found = StateChanges([], [], [])
+        new = []
+        changed = []
+        deleted = []
         for key, state in changes.items():
             stored = self._rows.get(key)
             if stored is not None:
@@ -60,7 +62,7 @@ class StoredStates:
             elif state is not None:
                 new.append(self._noted(key, self._next_number, self._pickled((key, state))))
                 self._next_number += 1
-        return found
+        return StateChanges(new, changed, deleted)
 
     def _noted(self, key: Any, number: int, data: bytes) -> StateRow:
         checksum = crc32(data, number)
