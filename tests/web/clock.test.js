@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { Clock, fields, stamp } from "../../python/flocktime/web/flocktime.js";
+import { Clock, fields, hex, stamp } from "../../python/flocktime/web/flocktime.js";
 import { vectors } from "./support.js";
 
 const NOW_MS = Date.UTC(2026, 0);
@@ -23,7 +23,7 @@ function prepared(row) {
   return { clock, node };
 }
 
-const withoutNode = (timestamp) => timestamp.slice(0, 20);
+const withoutNode = (timestamp) => hex(timestamp).slice(0, 20);
 
 test("each step of the clock is the same as in Python and Rust", (t) => {
   const policies = { max_drift_us: "500000", on_drift: "reject", on_collision: "reject" }; // this clock has only these
@@ -152,7 +152,8 @@ test("a request keeps its own headers, and has a timestamp as soon as the server
   await clock.fetch("/", { headers: [["accept", "text/html"]] });
   assert.deepEqual(sent.map((headers) => headers.get("accept")), ["text/plain", "text/html"]);
   assert.equal(sent[0].get("flocktime"), null);
-  assert.ok(sent[1].get("flocktime") > flocktime);
+  assert.match(sent[1].get("flocktime"), /^[0-9a-f]{32}$/, "servers of 0.15 read only this form");
+  assert.ok(sent[1].get("flocktime") > hex(flocktime));
 });
 
 test("one wrong server does not move the clock, and three answers in a row that agree do", async () => {
@@ -222,5 +223,5 @@ test("a date or a number does not become the zero timestamp", () => {
   for (const value of [new Date(NOW_MS), NOW_MS, BigInt(NOW_MS), true, null, undefined, [], { physical_us: 1 }]) {
     assert.throws(() => stamp(value), { name: "InvalidTimestamp", message: /physicalUs: date/ });
   }
-  assert.equal(stamp({}), "0".repeat(32));
+  assert.equal(hex(stamp({})), "0".repeat(32));
 });

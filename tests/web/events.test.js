@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { events, inOrder, stamp } from "../../python/flocktime/web/flocktime.js";
+import { events, hex, inOrder, stamp } from "../../python/flocktime/web/flocktime.js";
 import { serve } from "./support.js";
 
 const stamps = (count) => Array.from({ length: count }, (_, index) => stamp({ physicalUs: index + 1 }));
-const message = (id, data, type = "event") => `id: ${id}\nevent: ${type}\ndata: ${JSON.stringify(data)}\n\n`;
+const message = (id, data, type = "event") => `id: ${hex(id)}\nevent: ${type}\ndata: ${JSON.stringify(data)}\n\n`;
 
 /** The first items of a stream, which is then cancelled. */
 async function take(stream, count) {
@@ -20,7 +20,7 @@ test("a feed continues after the last complete event when its connection is cut"
   let connections = 0;
   const url = await serve(t, (response, after) => {
     connections++;
-    const start = all.indexOf(after) + 1;
+    const start = all.map(hex).indexOf(after) + 1;
     const text = all.slice(start, start + 51).map((id) => message(id, { id })).join("");
     response.end(text.slice(0, -20)); // in the middle of the 51st event
   });
@@ -65,7 +65,7 @@ test("what is no feed ends the stream with an error that says why", async (t) =>
     "text/html": (response) => response.setHeader("content-type", "text/html").end("please log in"),
     "more than 100000 characters": (response) => response.write("data: ".padEnd(200_000, "x")), // a line without end
     "more than 100000 characters ": (response) => response.write("data: x\n".repeat(20_000)), // an event without end
-    "invalid event: .* is no timestamp": (response) => response.write(message("7", null)),
+    "invalid event: .* is no timestamp": (response) => response.write("id: 7\ndata: null\n\n"),
     "invalid event: .*JSON": (response) => response.write(`id: ${id}\ndata: {\n\n`),
   };
   for (const [reason, answer] of Object.entries(answers)) {
@@ -207,7 +207,7 @@ test("a planned end is no failure, and only a received position is sent for veri
   const [ids, queries] = [stamps(3), []];
   const fetch = async (url) => responding(`${message(ids[queries.push(url.search)], 1)}: reconnect\n\n`);
   await take(events("http://localhost/events", { after: ids[0], fetch, onretry: assert.fail }), 2);
-  assert.deepEqual(queries, [`?after=${ids[0]}`, `?after=${ids[1]}&resume=1`]);
+  assert.deepEqual(queries, [`?after=${hex(ids[0])}`, `?after=${hex(ids[1])}&resume=1`]);
 });
 
 test("a message keeps the previous id, and its default type is message", async () => {

@@ -1,23 +1,24 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 
-import { fields, stamp, text } from "../../python/flocktime/web/flocktime.js";
+import { fields, hex, stamp, text } from "../../python/flocktime/web/flocktime.js";
 import { vectors } from "./support.js";
 
 test("a timestamp has the same forms as in Python and Rust", (t) => {
   const rows = vectors("timestamps");
   for (const row of rows) {
     const all = { epoch: +row.epoch, physicalUs: +row.physical_us, logical: +row.logical, node: +row.node };
-    assert.equal(stamp(all), row.hex, row.name);
-    assert.deepEqual(fields(row.hex), all, row.name);
-    assert.equal(text(row.hex), row.str, row.name);
-    assert.equal(stamp(row.str), row.hex, row.name);
+    assert.equal(stamp(all), row.str, row.name);
+    for (const form of [row.str, row.hex]) {
+      assert.deepEqual(fields(form), all, row.name);
+      assert.deepEqual([stamp(form), text(form), hex(form)], [row.str, row.str, row.hex], row.name);
+    }
   }
   t.diagnostic(`${rows.length} timestamps`);
 });
 
 test("timestamps sort as strings", () => {
-  const ascending = vectors("ordering").map((row) => row.hex);
+  const ascending = vectors("ordering").map((row) => text(row.hex));
   assert.deepEqual([...ascending].reverse().sort(), ascending);
 });
 

@@ -1,7 +1,7 @@
 // The events and stream windows of a service. The page stays open for days, so that everything here has a limit.
 
 import { arrange, html, isSelected, say, svg } from "./elements.js";
-import { events, text } from "./flocktime.js";
+import { events, fields } from "./flocktime.js";
 import { eventText, matcher, nodes, readable, short } from "./readable.js";
 
 const KEPT = 2000; // events that the filter searches
@@ -26,7 +26,7 @@ let isChanged = true;
 let areKeysMissing = false; // because of the limit
 
 /** The date and time of a timestamp. The id zero, which belongs to an empty feed, has no time. */
-const dateTime = (stamp) => (/^0+$/.test(stamp) ? "" : text(stamp).slice(6, 32).replace("T", " "));
+const dateTime = (stamp) => (fields(stamp).physicalUs === 0 ? "" : stamp.slice(6, 32).replace("T", " "));
 
 /** Fill the section with events until the page is closed. `pauseSign` is visible wherever the user has scrolled. */
 export function showEvents(section, pauseSign) {

@@ -1,8 +1,9 @@
 /**
- * 32 hexadecimal digits. Timestamps compare with `<` and sort with `sort()`.
+ * The same text as in Python's JSON: `00000_2026-11-23T01:57:54.123456Z_0007_00000000002a`. Timestamps compare with `<` and
+ * sort with `sort()`.
  *
- * `text()` and `fields()` accept only this form, and `stamp()` does not accept it. If you pass the wrong form or an invalid
- * timestamp, these functions throw an error whose `name` is `"InvalidTimestamp"`.
+ * Every function also accepts the 32 hexadecimal digits of a header. For any other value, it throws an error whose `name` is
+ * `"InvalidTimestamp"`.
  */
 export type Timestamp = string;
 
@@ -19,11 +20,14 @@ export interface Fields {
 /** The fields of a timestamp: `new Date(fields(timestamp).physicalUs / 1000)`. */
 export function fields(timestamp: Timestamp): Fields;
 
-/** The timestamp with these fields, which are 0 if they are missing, or with this text, which is that of Python's `str()`. */
+/** The timestamp with these fields, which are 0 if they are missing. A string is converted as by `text()`. */
 export function stamp(value: Partial<Fields> | string): Timestamp;
 
-/** A timestamp for people, as `str()` returns it in Python: `00000_2026-11-23T01:57:54.123456Z_0007_00000000002a`. */
-export function text(timestamp: Timestamp): string;
+/** The text form of a timestamp. Use it for hexadecimal digits from a header or from storage, before you compare them. */
+export function text(timestamp: string): Timestamp;
+
+/** The 32 hexadecimal digits of a timestamp, as Python's `to_hex()` returns them. Never compare them with the text form. */
+export function hex(timestamp: Timestamp): string;
 
 /**
  * A hybrid logical clock that follows the server's time, whatever the clock of the device says.
@@ -36,7 +40,10 @@ export function text(timestamp: Timestamp): string;
  * than the drift limit. After three contradicting responses in a row that agree with each other, the clock adopts their time.
  */
 export class Clock {
-  /** All options are for tests. `now` and `date` replace `performance.now` and `Date.now`. */
+  /**
+   * `date` replaces `Date.now`, for example to add the device's error that an earlier visit has measured. `fetch` and `now` are
+   * for tests, and replace the global `fetch` and `performance.now`.
+   */
   constructor(options?: { fetch?: typeof fetch; now?: () => number; date?: () => number });
 
   /** Whether a response has told the server's time. Before that, timestamps follow the clock of the device. */
@@ -66,8 +73,18 @@ export class Clock {
    *
    * The exception: if a response shows that the clock was ahead of the server by more than the drift limit, the clock steps
    * back.
+   *
+   * Before the first response, the timestamp is provisional: it has the device's time, and a node id that begins with `ffff`.
    */
   now(): Timestamp;
+
+  /**
+   * A new timestamp that is greater than the stored timestamps, however wrong any clock is: `row.at = clock.nowAfter(row.at)`.
+   *
+   * `null` and `undefined` are skipped. The clock does not merge the stored timestamps, so a wrong timestamp affects only the
+   * value that it belongs to. The result is never provisional, so `restamp` does not move it.
+   */
+  nowAfter(...stored: (Timestamp | null | undefined)[]): Timestamp;
 
   /**
    * Merge a received timestamp, and return a new one that is greater.
@@ -82,7 +99,11 @@ export class Clock {
   readonly fetch: typeof fetch;
 
   /**
-   * Give timestamps that this device issued before the first response their true time. Their order is kept.
+   * Give provisional timestamps their true time, and keep their order. Other timestamps stay as they are.
+   *
+   * `now` and `update` return provisional timestamps until their clock has its first response. A corrected timestamp is no
+   * longer provisional, so you can pass a whole outbox again. Hexadecimal digits always count as provisional, because version
+   * 0.15 issued them without a mark. The correction assumes that nobody has changed the device's clock meanwhile.
    *
    * Before the first response, it throws an error named `"NotReady"`.
    */

@@ -1,6 +1,6 @@
 // Timestamps, a clock that follows the server's time, and feeds of events. `docs/guide/browser.md` shows how to use them.
-// A timestamp is a string of 32 hexadecimal digits, so `<` and `sort()` compare timestamps.
-// HAZARD: Python's JSON has the text form, and `<` between both forms is meaningless. Convert such a text with `stamp()`.
+// A timestamp is the same text as in Python's JSON, so `<` and `sort()` compare timestamps.
+// Headers and feeds carry 32 hexadecimal digits instead. Every function accepts both forms, and only `hex()` returns the digits.
 
 const fault = (name, message) => Object.assign(new Error(message), { name });
 
@@ -8,9 +8,10 @@ const fault = (name, message) => Object.assign(new Error(message), { name });
 
 const MAX_US = 2 ** 52 - 1;
 const MAX_LOGICAL = 4095;
-const LIMITS = { epoch: 65535, physicalUs: MAX_US, logical: MAX_LOGICAL, node: 2 ** 48 - 1 }; // in the order of their digits
+const LIMITS = { epoch: 65535, physicalUs: MAX_US, logical: MAX_LOGICAL, node: 2 ** 48 - 1 };
+const ZERO = { epoch: 0, physicalUs: 0, logical: 0, node: 0 };
 const HEX = /^([0-9a-f]{4})([0-9a-f]{13})([0-9a-f]{3})([0-9a-f]{12})$/;
-const TEXT = /^(\d{5})_([\d-]{10}T[\d:]{8}\.\d{3})(\d{3})Z_(\d{4})_([0-9a-f]{12})$/;
+const TEXT = /^(\d{5})_(\d{4}-\d\d-(\d\d)T\d\d:\d\d:[0-5]\d)\.(\d{6})Z_(\d{4})_([0-9a-f]{12})$/;
 
 function invalid(value, expected) {
   return fault("InvalidTimestamp", `${JSON.stringify(String(value).slice(0, 64))} is no timestamp: expected ${expected}`);
@@ -18,22 +19,27 @@ function invalid(value, expected) {
 
 /** The fields of a timestamp. */
 export function fields(timestamp) {
-  const digits = typeof timestamp === "string" && HEX.exec(timestamp);
-  if (!digits) throw invalid(timestamp, `32 lower-case hexadecimal digits${TEXT.test(timestamp) ? "; convert it with stamp()" : ""}`);
-  const [epoch, physicalUs, logical, node] = digits.slice(1).map((each) => parseInt(each, 16));
-  return { epoch, physicalUs, logical, node };
+  const found = typeof timestamp === "string" && (parseHex(timestamp) ?? parseText(timestamp));
+  if (!found) throw invalid(timestamp, `a text such as ${toText(ZERO)}, or 32 lower-case hexadecimal digits`);
+  return found;
 }
 
-/** The timestamp with these fields, or with this text. Use it for each text from Python's JSON before you compare it. */
+/** The timestamp with these fields. A string is converted as by `text()`. */
 export function stamp(value) {
-  const given = typeof value === "string" ? parse(value) : value;
-  if (!hasFields(given)) throw invalid(value, "a text, or fields such as { physicalUs: date.getTime() * 1000 }");
-  const digits = Object.entries(LIMITS).map(([name, limit]) => {
-    const number = given[name] ?? 0;
-    if (!Number.isInteger(number) || number < 0 || number > limit) throw invalid(number, `${name} from 0 to ${limit}`);
-    return number.toString(16).padStart(limit.toString(16).length, "0");
-  });
-  return digits.join("");
+  if (typeof value === "string") return text(value);
+  if (!hasFields(value)) throw invalid(value, "a text, or fields such as { physicalUs: date.getTime() * 1000 }");
+  const { epoch, physicalUs, logical, node } = value;
+  return toText(checked({ epoch: epoch ?? 0, physicalUs: physicalUs ?? 0, logical: logical ?? 0, node: node ?? 0 }));
+}
+
+/** The text form of a timestamp. Use it for hexadecimal digits from a header or from storage, before you compare them. */
+export function text(timestamp) {
+  return toText(fields(timestamp));
+}
+
+/** The 32 hexadecimal digits of a timestamp, as in a header. Never compare them with the text form. */
+export function hex(timestamp) {
+  return toHex(fields(timestamp));
 }
 
 /** A number, a `Date` or an unrelated object has no field, and would become the zero timestamp. Only `{}` means that. */
@@ -43,25 +49,57 @@ function hasFields(value) {
   return isEmpty || Object.keys(LIMITS).some((name) => name in value);
 }
 
-function parse(value) {
-  const [, epoch, time, us, logical, node] = TEXT.exec(value) ?? [];
-  const ms = Date.parse(`${time}Z`);
-  // Date.parse accepts the 30th of February.
-  if (!(ms >= 0) || new Date(ms).toISOString() !== `${time}Z`) throw invalid(value, `a text such as ${text(ZERO)}`);
-  return { epoch: +epoch, physicalUs: ms * 1000 + +us, logical: +logical, node: parseInt(node, 16) };
+function checked(given) {
+  for (const name in LIMITS) {
+    const number = given[name];
+    if (!Number.isInteger(number) || number < 0 || number > LIMITS[name]) throw invalid(number, `${name} from 0 to ${LIMITS[name]}`);
+  }
+  return given;
 }
 
-/** A timestamp for people, as `str()` returns it in Python. */
-export function text(timestamp) {
-  const { epoch, physicalUs, logical } = fields(timestamp);
-  const decimal = (number, width) => String(number).padStart(width, "0");
-  const time = new Date(Math.floor(physicalUs / 1000)).toISOString().slice(0, -1) + decimal(physicalUs % 1000, 3);
-  return `${decimal(epoch, 5)}_${time}Z_${decimal(logical, 4)}_${timestamp.slice(20)}`;
+function parseHex(value) {
+  const match = HEX.exec(value);
+  if (!match) return null;
+  const [, epoch, physicalUs, logical, node] = match;
+  return { epoch: parseInt(epoch, 16), physicalUs: parseInt(physicalUs, 16), logical: parseInt(logical, 16), node: parseInt(node, 16) };
+}
+
+function parseText(value) {
+  const match = TEXT.exec(value);
+  if (!match) return null;
+  const [, epoch, time, day, us, logical, node] = match;
+  const date = new Date(`${time}Z`);
+  if (date.getUTCDate() !== Number(day)) return null; // Date accepts the 30th of February, and hour 24
+  const physicalUs = date.getTime() * 1000 + Number(us);
+  return checked({ epoch: Number(epoch), physicalUs, logical: Number(logical), node: parseInt(node, 16) });
+}
+
+const decimal = (number, width) => String(number).padStart(width, "0");
+const hexadecimal = (number, width) => number.toString(16).padStart(width, "0");
+
+function toHex({ epoch, physicalUs, logical, node }) {
+  return hexadecimal(epoch, 4) + hexadecimal(physicalUs, 13) + hexadecimal(logical, 3) + hexadecimal(node, 12);
+}
+
+function toText({ epoch, physicalUs, logical, node }) {
+  const toMilliseconds = new Date(Math.floor(physicalUs / 1000)).toISOString().slice(0, -1);
+  const time = `${toMilliseconds}${decimal(physicalUs % 1000, 3)}Z`;
+  return [decimal(epoch, 5), time, decimal(logical, 4), hexadecimal(node, 12)].join("_");
+}
+
+/** Whether the first fields are later than the second. The node ids do not count. */
+function isLater(one, other) {
+  return (one.epoch - other.epoch || one.physicalUs - other.physicalUs || one.logical - other.logical) > 0;
+}
+
+/** The fields that directly follow the given fields, with another node id. */
+function successor({ epoch, physicalUs, logical }, node) {
+  if (logical < MAX_LOGICAL) return { epoch, physicalUs, logical: logical + 1, node };
+  return { epoch, physicalUs: physicalUs + 1, logical: 0, node };
 }
 
 // The clock
 
-const ZERO = "0".repeat(32);
 const HORIZON_US = MAX_US - 86_400_000_000; // the last day stays free, so that the counter cannot carry into the epoch
 const MAX_LEAD_US = 500_000;
 const EPOCH_STEP_MS = 60_000;
@@ -69,6 +107,16 @@ const DRIFT = 0.0002; // two quartz clocks, each up to 100 ppm wrong
 const NOTICEABLE_SLEEP_MS = 100;
 const GRAINS_MS = [100, 16.667, 1]; // browsers round performance.now(), those that protect privacy by more
 const SLEEP_ERROR_MS = 1000; // the clock of a device that sleeps is less exact
+
+// A provisional timestamp has the device's time. Its mark is a node id that begins with ffff, which survives storage and reloads.
+const MARKED_NODES = 2 ** 32;
+const FIRST_MARKED_NODE = 2 ** 48 - MARKED_NODES;
+
+const randomNode = () => Math.floor(Math.random() * FIRST_MARKED_NODE);
+const marked = (node) => FIRST_MARKED_NODE + (node % MARKED_NODES);
+
+/** Version 0.15 marked nothing, but only that version issued hexadecimal digits. Devices may still have them in storage. */
+const isProvisional = (timestamp) => HEX.test(timestamp) || fields(timestamp).node >= FIRST_MARKED_NODE;
 
 const widened = ({ low, high }, by) => ({ low: low - by, high: high + by });
 
@@ -86,8 +134,8 @@ function common(one, other) {
 export class Clock {
   #now;
   #date;
-  #node = Math.floor(Math.random() * 2 ** 48);
-  #last = ZERO; // the latest timestamp
+  #node = randomNode();
+  #last = ZERO; // the fields of the latest timestamp
   #merged = ZERO; // the greatest that was received
   #first; // the first with the server's time
   #steppedAt = -Infinity; // when a received timestamp has raised the epoch
@@ -103,7 +151,7 @@ export class Clock {
     /** `fetch` with timestamps in both directions. The browser's cache has old ones, and is not used. */
     this.fetch = async (input, init) => {
       const headers = new Headers(init?.headers ?? input?.headers);
-      if (this.synchronised) headers.set("flocktime", this.now());
+      if (this.synchronised) headers.set("flocktime", toHex(this.#tick()));
       const sent = now();
       const response = await fetch(input, { ...init, headers, cache: "no-store" });
       try {
@@ -130,19 +178,24 @@ export class Clock {
 
   /** A new timestamp, greater than all that this clock has issued or merged. */
   now() {
-    let { epoch, physicalUs, logical } = fields(this.#last);
-    const reading = this.#read();
-    if (reading > physicalUs) [physicalUs, logical] = [reading, 0];
-    else if (logical < MAX_LOGICAL) logical += 1;
-    else [physicalUs, logical] = [physicalUs + 1, 0];
-    this.#last = stamp({ epoch, physicalUs, logical, node: this.#node });
-    return this.#last;
+    const issued = this.#tick();
+    return toText(this.synchronised ? issued : { ...issued, node: marked(issued.node) });
+  }
+
+  /** A new timestamp that is greater than the stored timestamps, however wrong any clock is. The clock does not merge them. */
+  nowAfter(...stored) {
+    const known = stored.filter((each) => each !== null && each !== undefined).map(fields);
+    const greatest = known.reduce((one, other) => (isLater(one, other) ? one : other), ZERO);
+    const issued = this.#tick(); // without the mark, because `restamp` could move it before a stored timestamp
+    if (isLater(issued, greatest)) return toText(issued);
+    return stamp(successor(greatest, randomNode())); // with a new node id, because two edits of one stored value must differ
   }
 
   /** Merge a received timestamp, and return a new one that is greater. An error changes nothing. */
   update(timestamp, { trusted = false } = {}) {
-    const { epoch, physicalUs, node } = fields(timestamp);
-    const own = fields(this.#last).epoch;
+    const received = fields(timestamp);
+    const { epoch, physicalUs, node } = received;
+    const own = this.#last.epoch;
     if (epoch < own) return this.now();
     const lead = physicalUs - this.#latest();
     if (lead > MAX_LEAD_US || physicalUs > HORIZON_US) {
@@ -154,24 +207,38 @@ export class Clock {
     if (steps > 1 || (steps && now < this.#steppedAt + EPOCH_STEP_MS)) {
       throw fault("EpochError", `timestamp ${timestamp} is beyond epoch ${own}, which rises by one, and once a minute.`);
     }
-    if (node === this.#node && timestamp > this.#last) {
+    const isOwn = node === this.#node || node === marked(this.#node);
+    if (isOwn && isLater(received, this.#last)) {
       throw fault("NodeCollision", `timestamp ${timestamp} has the node id of this clock, which has not issued it.`);
     }
     if (steps) this.#steppedAt = now;
-    if (timestamp > this.#merged) this.#merged = timestamp;
-    if (timestamp > this.#last) this.#last = timestamp;
+    if (isLater(received, this.#merged)) this.#merged = received;
+    if (isLater(received, this.#last)) this.#last = received;
     return this.now();
   }
 
-  /** Give timestamps that this device issued before the first response their true time. Their order is kept. */
+  /** Give provisional timestamps their true time, and keep their order. Other timestamps stay as they are. */
   restamp(timestamps) {
     if (!this.synchronised) throw fault("NotReady", "the server's time is not known. Call clock.fetch first.");
-    const { epoch, physicalUs: end } = fields(this.#first);
+    const { epoch, physicalUs: end } = this.#first;
     const { earliest, latest } = this.interval();
     const error = Math.round(((earliest + latest) / 2 - this.#date()) * 1000);
-    const all = timestamps.map(fields);
-    const shift = all.reduce((least, { physicalUs }) => Math.min(least, end - 1 - physicalUs), error);
-    return all.map((each) => stamp({ ...each, epoch, physicalUs: each.physicalUs + shift }));
+    const provisional = timestamps.filter(isProvisional).map(fields);
+    const shift = provisional.reduce((least, { physicalUs }) => Math.min(least, end - 1 - physicalUs), error);
+    return timestamps.map((timestamp) => {
+      if (!isProvisional(timestamp)) return timestamp;
+      const { physicalUs, logical, node } = fields(timestamp);
+      const unmarked = node >= FIRST_MARKED_NODE ? node - MARKED_NODES : node;
+      return stamp({ epoch, physicalUs: physicalUs + shift, logical, node: unmarked });
+    });
+  }
+
+  /** Advance the clock, and return the fields of the new timestamp. */
+  #tick() {
+    const reading = this.#read();
+    if (reading > this.#last.physicalUs) this.#last = { epoch: this.#last.epoch, physicalUs: reading, logical: 0, node: this.#node };
+    else this.#last = successor(this.#last, this.#node);
+    return this.#last;
   }
 
   /**
@@ -226,11 +293,11 @@ export class Clock {
     // If the device was far ahead, the clock goes back, because others would refuse its timestamps.
     // It stays after a merged timestamp within the drift limit, whose counter may have carried into the next microsecond.
     let latest = this.#read() + MAX_LEAD_US;
-    const merged = fields(this.#merged).physicalUs;
+    const merged = this.#merged.physicalUs;
     if (merged <= this.#latest() + MAX_LEAD_US) latest = Math.max(latest, merged + 1);
-    this.#last = [this.#last, this.#merged, ZERO].find((each) => fields(each).physicalUs <= latest);
+    this.#last = [this.#last, this.#merged, ZERO].find((each) => each.physicalUs <= latest);
     this.update(timestamp, { trusted: true });
-    this.#first ??= this.now();
+    this.#first ??= this.#tick();
   }
 
   /** The new range of `#server` after an answer, or nothing if the answer is probably wrong. */
@@ -275,7 +342,7 @@ function streamOf(generator, cancel) {
 
 /** The events of an `EventFeed` as a stream. If the connection is lost, it continues after the last event. */
 export function events(url, { after, resume = false, fetch = globalThis.fetch, onretry, signal, ...init } = {}) {
-  if (after) fields(after);
+  after &&= text(after);
   const feed = new URL(new Request(url).url); // complete, or an error
   let connection;
   let cancelled = false;
@@ -288,7 +355,7 @@ export function events(url, { after, resume = false, fetch = globalThis.fetch, o
 
   /** The events of one connection. It throws unless the server has asked the client to reconnect. */
   async function* connect() {
-    if (after) feed.searchParams.set("after", after);
+    if (after) feed.searchParams.set("after", hex(after));
     const request = new URL(feed);
     // Without `after`, there is no position to verify, and the parameter only tells the server that this client reconnects.
     if ((after && resume) || !feed.searchParams.has("after")) request.searchParams.set("resume", "1");
@@ -387,9 +454,12 @@ function limit(size) {
 
 function parseEvent({ id, event, data }) {
   try {
-    fields(id);
-    // A copy, because a part of a text keeps all of it in memory, and users keep timestamps.
-    return { stamp: [...id].join(""), type: event || "message", data: parseJson(data) };
+    const parsed = { stamp: text(id), type: event || "message", data: parseJson(data) };
+    if (event === "gap") {
+      parsed.data.after &&= text(parsed.data.after); // it is empty if the feed was
+      parsed.data.until &&= text(parsed.data.until);
+    }
+    return parsed;
   } catch (error) {
     throw fault("FeedError", `the server sent an invalid event: ${error.message}`);
   }
@@ -423,10 +493,12 @@ export function inOrder(feeds, { maxSilence = 5000, maxWait = Infinity } = {}) {
     input.since ??= performance.now();
     try {
       const { done, value } = await input.reader.read();
-      const reached = done ? END : value.stamp;
+      const reached = done ? END : text(value.stamp);
       if (reached > input.reached) input.since = null;
       input.reached = reached;
-      if (!done && value.type !== "watermark") input.queue.push({ event: value, due: performance.now() + maxWait });
+      if (!done && value.type !== "watermark") {
+        input.queue.push({ event: { ...value, stamp: reached }, due: performance.now() + maxWait });
+      }
     } catch (error) {
       failure = error;
     }
