@@ -15,6 +15,7 @@ from flocktime.testing import ManualSource, SkewedSource
 from tests.addresses import silent_peer
 from tests.flock.flocks import HOUR_S, ROUND_S, TIMEOUT_S, flocks, is_right, together
 from tests.flock.virtual_time import skewed
+from tests.waiting import until
 
 HERE = "127.0.0.1:0"
 
@@ -47,8 +48,7 @@ def ahead(virtual_time, monkeypatch):
     """Yield a function that starts a member an hour ahead, and a healthy flock. The wait's limits apply in virtual time."""
     # A member does not wait on a manual source, because it cannot know that its wait moves that source.
     monkeypatch.setattr(Clock, "_is_moved_by_hand", lambda _: False)
-    for module in ("_first_use", "_flock"):
-        monkeypatch.setattr(f"flocktime.flock.{module}.monotonic", lambda: virtual_time.source.monotonic_ns() / 1e9)
+    monkeypatch.setattr(_first_use, "monotonic", lambda: virtual_time.source.monotonic_ns() / 1e9)
     with flocks(3) as members:
         together(members)
         yield lambda *peers: Flock(HERE, *peers, round=ROUND_S, source=skewed(HOUR_S)), members
@@ -84,13 +84,26 @@ def test_a_use_before_the_first_peers_does_not_count(ahead):
         assert flock.clock is early and is_right(early)
 
 
+@pytest.mark.parametrize("is_emptied", [False, True])
+@pytest.mark.parametrize("is_used", [False, True])
+def test_replaced_peers_count_before_the_first_timestamp(ahead, is_used, is_emptied):
+    """A member that has started with stale peers waits for their replacements, although it has waited before."""
+    start, members = ahead
+    with start([silent_peer()]) as flock:
+        if is_used:
+            assert flock.clock.last is None
+        if is_emptied:
+            flock.set_peers([])
+        flock.set_peers([each.address for each in members])
+        assert is_right(flock.clock)
+
+
 @pytest.fixture
 def slept(monkeypatch):
     """Simulate the time of the wait, and return the list of its pauses."""
     pauses = []
     monkeypatch.setattr(_first_use, "time", SimpleNamespace(sleep=pauses.append))
-    for module in ("_first_use", "_flock"):
-        monkeypatch.setattr(f"flocktime.flock.{module}.monotonic", lambda: sum(pauses))
+    monkeypatch.setattr(_first_use, "monotonic", lambda: sum(pauses))
     return pauses
 
 
@@ -182,3 +195,30 @@ def test_which_members_wait(slept, options, waits):
         assert bool(slept) == waits
         slept.clear()
         assert flock.clock is clock and not slept
+
+
+@pytest.mark.parametrize("last", [None, Clock().now()], ids=["new", "restarted"])
+@pytest.mark.parametrize(("is_new", "has_issued", "wait_s"), [(True, False, 2.5), (True, True, 0), (False, False, 0)])
+def test_which_lists_renew_the_wait(slept, last, is_new, has_issued, wait_s):
+    """Only a new address causes another wait, and only until the member has issued a timestamp."""
+    peers = [silent_peer()]
+    with Flock(HERE, peers, last=last) as flock:
+        clock = flock.clock
+        if has_issued:
+            clock.now()
+        slept.clear()
+        flock.set_peers([*peers, silent_peer(1)] if is_new else peers)
+        assert flock.clock is clock
+        assert sum(slept) == pytest.approx(wait_s, abs=0.01)
+
+
+def test_a_function_that_replaces_the_peers_renews_the_wait(slept):
+    """The new result of a function counts like a call of ``set_peers``."""
+    peers = [silent_peer()]
+    with Flock(HERE, lambda: peers, resolve_every=0.01) as flock:
+        clock = flock.clock
+        slept.clear()
+        peers = [silent_peer(1), silent_peer(2)]
+        until(lambda: len(flock.status().peers) == 2)
+        assert flock.clock is clock
+        assert sum(slept) == pytest.approx(2.5, abs=0.01)

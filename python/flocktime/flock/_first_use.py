@@ -3,20 +3,70 @@
 from __future__ import annotations
 
 import time
-from collections.abc import Callable
+from collections.abc import Callable, Iterable, Sequence
 from typing import Final
 
+from flocktime._backend import Clock
 from flocktime._process.monotonic import monotonic
+from flocktime.flock._arguments import peer_names
 from flocktime.flock.status import FlockStatus
 
 #: How long listed peers have to answer. Running peers need about 0.15 s.
 OFFSETS_S: Final = 0.5
+#: Only a member's first peers are contacted at once. The offsets of later peers are known after two ordinary rounds.
+LATER_OFFSETS_S: Final = 2.5
 #: How long a member waits for its synchronisation, if its peers show that it is ahead.
 _AHEAD_S: Final = 10.0
 #: A single peer that is behind may be wrong itself.
 _MIN_WITNESSES: Final = 2
 _POLL_S: Final = 0.005
 _ENDED: Final = ("stopped", "failed", "detached")
+
+
+class FirstUse:
+    """Decides whether the next use of a member's clock waits, and for which peers.
+
+    The thread that looks up the peers refers to this object, which therefore must not keep the ``Flock`` alive.
+    """
+
+    def __init__(self, clock: Clock, *, may_wait: bool) -> None:
+        self.must_wait = may_wait
+        self._may_wait = may_wait
+        self._clock = clock
+        self._last_at_start = clock.last
+        self._listed: Sequence[str] = ()
+        self._has_had_peers = False
+        self._offsets_due_s = 0.0
+
+    def expect_peers(self) -> None:
+        """Give the first peers their time to answer, even if a function has yet to find them."""
+        self._offsets_due_s = monotonic() + OFFSETS_S
+
+    def find_peers(self, find: Callable[[], Iterable[str]]) -> Sequence[str]:
+        """Call the user's function for the peers, and note its result."""
+        names = peer_names(find())
+        if names:  # The function may find its peers in a moment, so an empty result does not end the wait.
+            self.note_peers(names)
+        return names
+
+    def note_peers(self, names: Sequence[str]) -> None:
+        """Let the next use wait for the new peers in this list, unless it is too late to protect the clock."""
+        has_new_peers = not set(names).issubset(self._listed)
+        self._listed = names
+        if not names:
+            self._offsets_due_s = 0.0
+        elif not self._has_had_peers:
+            self._has_had_peers = True
+            self.expect_peers()
+            self.must_wait = self._may_wait
+        elif has_new_peers and (self.must_wait or self._clock.last == self._last_at_start):
+            self._offsets_due_s = monotonic() + LATER_OFFSETS_S
+            self.must_wait = self._may_wait
+
+    def wait(self, read: Callable[[], FlockStatus]) -> None:
+        """Wait as ``wait_if_ahead`` does. All threads that arrive during the wait also wait."""
+        wait_if_ahead(read, self._offsets_due_s, len(self._listed))
+        self.must_wait = False
 
 
 def wait_if_ahead(read: Callable[[], FlockStatus], offsets_due_s: float, entries: int) -> None:

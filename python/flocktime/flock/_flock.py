@@ -6,6 +6,7 @@ import os
 import socket
 from collections.abc import Callable, Iterable
 from datetime import timedelta
+from functools import partial
 from typing import Any, Literal, Self
 
 from flocktime._backend import Clock, FlockMember, SkewedSource, Timestamp, require_compiled_backend
@@ -13,9 +14,8 @@ from flocktime._common import Single
 from flocktime._common.arguments import checked_str, header_text, integer, seconds
 from flocktime._common.errors import FlockError, InvalidKey, file_path
 from flocktime._common.lease_lead import wait_out_lead
-from flocktime._process.monotonic import monotonic
 from flocktime.flock._arguments import anchor_ns, flag, identity, listen_address, peer_names, text
-from flocktime.flock._first_use import OFFSETS_S, wait_if_ahead
+from flocktime.flock._first_use import FirstUse
 from flocktime.flock._keys import decoded_keys
 from flocktime.flock._lifetime import RunningMember, stop_dropped_members
 from flocktime.flock._listening import is_loopback
@@ -184,22 +184,21 @@ class Flock(Single):
             self._clock = shared or Clock(node=node, source=self._member.source, last=last, epoch=epoch, **clock)
             self._member.attach(self._clock)
             self._running = RunningMember(self, self._member, self._clock, self._name, max_drift_us)
+            # No peer can answer during the wait if the member has no socket, or if its time stands still.
+            can_measure = address is not None and not self._clock._is_moved_by_hand()
+            self._first_use = FirstUse(self._clock, may_wait=self._steer and until_ready == "os" and can_measure)
             if callable(peers):
-                self._running.look_up_peers(peers, resolve_s)
+                self._running.look_up_peers(partial(self._first_use.find_peers, peers), resolve_s)
+                self._first_use.expect_peers()
             else:
                 self._member.set_peers(names)
+                self._first_use.note_peers(names)
         except BaseException:
             self._member.stop()
             raise
         if self._logs_problems:
             self._running.log_problems(self._clock, SILENT_ROUNDS * member["round_s"])
-        # No peer can answer during the wait if the member has no socket, or if its time stands still.
-        can_measure = address is not None and not self._clock._is_moved_by_hand()
-        self._may_wait = self._steer and until_ready == "os" and can_measure
-        self._waits_at_first_use = self._may_wait
         self._waits_out_lead = page is not None and source is None
-        self._listed = len(names)
-        self._offsets_due_s = monotonic() + OFFSETS_S if names or callable(peers) else 0.0
 
     def _open_page(self, page: str | os.PathLike[str], /, **options: Any) -> Clock:
         return Clock._open_at_once(page, **options)  # The first use of ``clock`` waits instead.
@@ -212,6 +211,9 @@ class Flock(Single):
         after they were listed. If at least two peers, and most of those that answered, are behind this host's OS clock by more
         than ``max_drift``, it waits up to 10 s for the synchronisation. Otherwise one timestamp would keep the clock in the
         future. In a coroutine, await ``wait_ready`` first. With ``until_ready="raise"`` or ``steer=False``, there is no wait.
+
+        If the list of peers gains an address before the clock has issued a timestamp, the next use of this property waits again.
+        Peers that are added to an earlier list, or that replace it, have 2.5 s to answer.
 
         After ``close``, the clock keeps running at the last known rate. In a forked child, the clock's first use logs a warning.
         The clock then follows the OS clock. If the OS clock is beyond the drift limit, the clock first keeps running at the last
@@ -226,11 +228,8 @@ class Flock(Single):
 
     def _wait_at_first_use(self) -> None:
         """Call this before anything that issues a timestamp. All threads that arrive during the wait also wait."""
-        if self._waits_at_first_use:
-            lookup = self._running.lookup
-            entries = self._listed if lookup is None else lookup.count
-            wait_if_ahead(self.status, self._offsets_due_s, entries)
-            self._waits_at_first_use = False
+        if self._first_use.must_wait:
+            self._first_use.wait(self.status)
         if self._waits_out_lead:
             wait_out_lead(self._clock)
             self._waits_out_lead = False
@@ -322,10 +321,7 @@ class Flock(Single):
         if names and self.address is None:
             raise ValueError(_NO_SOCKET)
         self._member.set_peers(names)
-        self._listed = len(names)
-        if self._may_wait and not self._offsets_due_s:  # An earlier use of ``clock`` had no peers to wait for.
-            self._waits_at_first_use = True
-        self._offsets_due_s = monotonic() + OFFSETS_S if names else 0.0
+        self._first_use.note_peers(names)
 
     def rotate(self, key: Keys) -> None:
         """Replace the cluster keys. If the call raises, the old keys stay in effect.
