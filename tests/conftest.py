@@ -35,6 +35,8 @@ PLUGIN = "flocktime.testing.plugin"
 
 #: What a developer's terminal or a CI service sets. It would change the output of commands, and requests would go to a proxy.
 SURROUNDINGS = ("COLUMNS", "LINES", "FORCE_COLOR", "NO_COLOR", "HTTP_PROXY", "HTTPS_PROXY", "ALL_PROXY", "GRPC_PROXY")
+#: If this variable shows that the tests run in a Kubernetes pod, ``instrument`` asks the real name server about host names.
+POD_VARIABLE = "KUBERNETES_SERVICE_HOST"
 
 #: The seed of everything drawn with ``rng``; ``--seed`` sets another one.
 DEFAULT_SEED = 20260101
@@ -172,7 +174,7 @@ def _new_process_clock() -> None:
 @pytest.fixture(scope="session", autouse=True)
 def _same_surroundings() -> None:
     """Tests and their processes do not depend on where they run. Only the output of pytest does."""
-    for name in SURROUNDINGS:
+    for name in (*SURROUNDINGS, POD_VARIABLE):
         os.environ.pop(name, None)
         os.environ.pop(name.lower(), None)
 

@@ -13,6 +13,7 @@ from weakref import WeakValueDictionary
 from flocktime._common.quoting import printable
 from flocktime._process.callers import Address, Network, address_of, public_caller
 from flocktime._process.log import is_due, logger
+from flocktime.integrations._shared.kubernetes import service_target
 from flocktime.integrations._shared.notices import report_from_client
 
 _INTERNAL_SUFFIXES: Final = (".internal", ".local", ".localhost", ".svc")
@@ -52,13 +53,17 @@ def is_own_server(host: str | None) -> bool:
         return False
     if _is_own(host):
         return True
+    target = service_target(host)
+    if target is not None and _is_own(target):
+        skipped.discard(host)
+        return True
     if host not in skipped and len(skipped) < _MAX_SKIPPED:
         skipped.add(host)
     return False
 
 
 def check_skipped(host: str, peer: Callable[[], Any]) -> None:
-    """Warn once if a name that gets no timestamps has a private address, as ``stock.default`` has in Kubernetes.
+    """Warn once if a name that gets no timestamps has a private address, as ``stock.corp.example.org`` may have.
 
     Args:
         host: the name, for which ``is_own_server`` has returned ``False``.
