@@ -62,6 +62,8 @@ def check_hostile_headers(
 ) -> None:
     """The handler runs whatever the headers are. The receiver's clock does not follow them, and the log names each refusal.
 
+    The text form, which a web page may send, is not hostile, and the receiver merges it.
+
     Args:
         receiver: the clock that the integration of the receiving side uses.
         send: sends a message with these headers, without the integration on the sending side. Fails if the handler did not run.
@@ -76,6 +78,9 @@ def check_hostile_headers(
         assert receiver.ahead_by.total_seconds() < SERVER_BEHIND_S, f"{case}: the clock follows the header"
         warnings = [record for record in caplog.records if record.name == "flocktime"]
         assert bool(warnings) == is_refused, f"{case}: {warnings}"
+    adopted = headers.counters(receiver)["adopted"]
+    send([(HEADER, str(Timestamp(5, node=1)))])
+    assert headers.counters(receiver)["adopted"] == adopted + 1, "the text form is merged"
 
 
 def _forget_warnings() -> None:

@@ -45,6 +45,17 @@ def test_a_rolling_deployment() -> None:
     assert shown(response(new, after=events[2][0].to_hex())) == []  # a time that the application has chosen
 
 
+def test_a_position_in_text_form() -> None:
+    """A page may put the text of ``event.stamp`` into a URL or a header by hand. It means the same as the digits."""
+    feed, other, events = EventFeed(), EventFeed(), numbered(3)
+    feed.publish(events)
+    other.publish(events[::2])
+    position = str(events[1][0])
+    assert shown(response(feed, after=position)) == [2]
+    assert shown(response(feed, position)) == [2]
+    assert shown(response(other, after=position, resume="1")) == ["gap", 0, 2]
+
+
 def test_overlapping_processes_are_reported(caplog: pytest.LogCaptureFixture) -> None:
     """No gap can announce the other process's later events, so one warning names the remedy. A plain restart logs nothing."""
     module._warn_of_rival.cache_clear()

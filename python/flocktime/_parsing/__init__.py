@@ -1,1 +1,1 @@
-"""Input helpers for several features: the opener of files, and the parsers of written times and network addresses."""
+"""Input helpers for several features: the opener of files, and the parsers of times, timestamps and network addresses."""

@@ -12,6 +12,7 @@ from hashlib import blake2b
 from typing import Final
 
 from flocktime._backend import Timestamp
+from flocktime._parsing.timestamps import parse_timestamp
 
 #: The position of a reader whose feed was still empty.
 START: Final = b"0" * 32
@@ -36,7 +37,7 @@ def requested(query: Mapping[str, str], headers: Mapping[str, str]) -> bytes:
     after = _last_event_id(headers) or chosen
     if not after:
         return b""
-    position = Timestamp.from_hex(after).to_hex().encode()
+    position = parse_timestamp(after).to_hex().encode()
     if after != chosen or query.get("resume") == "1" or is_watermark(position):
         return SentByServer(position)
     return position

@@ -11,11 +11,13 @@ from itertools import islice
 from typing import TYPE_CHECKING, Any, Final
 
 from flocktime import Clock, InvalidTimestamp, Timestamp
+from flocktime._parsing.timestamps import parse_timestamp
 
 if TYPE_CHECKING:
     from flocktime import Flock
 
 #: The name of the header, in lower case as in ASGI and HTTP/2. Its value is ``Timestamp.to_hex()``, 32 characters.
+#: A receiver also accepts the text form.
 HEADER: Final = "flocktime"
 #: The name of the second header of a flock. Its value is ``Flock.header()`` or ``Flock.reply()``: 224 characters, or 246
 #: while the member announces a joint step.
@@ -123,7 +125,7 @@ def _parsed(values: list[Any]) -> Timestamp | InvalidTimestamp:
     if not isinstance(values[0], str):
         return _malformed(f"{type(values[0]).__name__} instead of text")
     try:
-        return Timestamp.from_hex(values[0])
+        return parse_timestamp(values[0])
     except InvalidTimestamp as error:
         return error.with_traceback(None)  # the traceback would keep the request in memory
 

@@ -13,6 +13,7 @@ from typing import Any, Final
 
 from flocktime import Clock, ClockError, InvalidTimestamp, Timestamp
 from flocktime._common.quoting import printable
+from flocktime._parsing.timestamps import parse_timestamp
 from flocktime._process.callers import Address, text_of
 from flocktime._process.log import is_due, logger
 from flocktime.integrations._shared import notices, unconnected
@@ -178,7 +179,7 @@ def _parsed(values: Iterable[object]) -> list[Timestamp]:
     timestamps = []
     for value in values:
         with suppress(InvalidTimestamp):
-            timestamps.append(Timestamp.from_hex(text_of(value)))
+            timestamps.append(parse_timestamp(text_of(value)))
     return timestamps
 
 
