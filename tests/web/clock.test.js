@@ -13,9 +13,9 @@ function prepared(row) {
   const clock = new Clock({ now: () => 0, date: () => date });
   let node;
   if (physicalUs) { // otherwise it is the state of a new clock
-    if (row.gate === "shut") clock.update(stamp({ epoch: epoch - 1 })); // so that the next line raises the epoch by one
+    if (row.gate === "shut") clock.update(stamp({ epoch: epoch - 1 }), { trusted: true }); // so that the next line raises the epoch by one
     const before = logical ? { physicalUs, logical: logical - 1 } : { physicalUs: physicalUs - 1 };
-    const state = fields(clock.update(stamp({ epoch, ...before })));
+    const state = fields(clock.update(stamp({ epoch, ...before }), { trusted: row.gate !== "shut" }));
     assert.deepEqual(state, { epoch, physicalUs, logical, node: state.node }, row.name);
     node = state.node;
   }
@@ -194,6 +194,83 @@ test("timestamps from before the first response get their true time and keep the
       assert.ok(error <= (latest - earliest) / 2 + 5, `seed ${seed}: ${error} ms`);
     });
   }
+});
+
+/** The clock of a device that is `skewMs` ahead. Its server has the time `NOW_MS`, and both times stand still. */
+function device(skewMs) {
+  const flocktime = hex(stamp({ physicalUs: NOW_MS * 1000, node: 1 }));
+  const fetch = async () => new Response("", { headers: { flocktime } });
+  return new Clock({ fetch, now: () => 0.05, date: () => NOW_MS + skewMs });
+}
+
+const errorMs = (timestamp) => Math.abs(fields(timestamp).physicalUs / 1000 - NOW_MS);
+
+test("after a reload, restamp moves only provisional timestamps, and only once", async () => {
+  for (const skewMs of [-HOUR_MS, HOUR_MS]) {
+    const earlier = device(skewMs);
+    const provisional = [earlier.now(), earlier.update(stamp({ node: 1 }))];
+    const unmarked = earlier.nowAfter(null);
+    await earlier.fetch("/");
+    const right = [earlier.now(), earlier.update(stamp({ node: 1 })), stamp({ physicalUs: NOW_MS * 1000, node: 1 })];
+
+    const reloaded = device(skewMs);
+    await reloaded.fetch("/");
+    const outbox = reloaded.restamp([...provisional, unmarked, ...right]);
+    assert.ok(outbox.slice(0, 2).every((timestamp) => errorMs(timestamp) < 1) && outbox[0] < outbox[1], String(outbox));
+    assert.deepEqual(outbox.slice(2), [unmarked, ...right]);
+    assert.deepEqual(reloaded.restamp(outbox), outbox);
+  }
+});
+
+test("restamp corrects an outbox that version 0.15 has stored, once, whatever its node id", async () => {
+  const clock = device(HOUR_MS);
+  await clock.fetch("/");
+  const physical = ((NOW_MS + HOUR_MS) * 1000).toString(16);
+  for (const node of ["000000000000", "12345678abcd", "ffff5678abcd"]) {
+    const outbox = clock.restamp([`0000${physical}000${node}`]);
+    assert.ok(errorMs(outbox[0]) < 1, node);
+    assert.deepEqual(clock.restamp(outbox), outbox, node);
+  }
+});
+
+test("on a slow device, nowAfter beats stored timestamps of both forms, and the clock does not merge them", () => {
+  const clock = device(-365 * 24 * HOUR_MS);
+  const older = stamp({ physicalUs: (NOW_MS + HOUR_MS) * 1000 });
+  for (const logical of [0, 4095]) {
+    const cached = stamp({ epoch: 2, physicalUs: NOW_MS * 1000, logical, node: 2 ** 48 - 1 });
+    const edits = [clock.nowAfter(cached), clock.nowAfter(undefined, hex(cached), null, older), clock.nowAfter(older, cached)];
+    assert.ok(edits.every((edit) => edit > cached && errorMs(edit) < 1), String(edits));
+    assert.equal(new Set(edits).size, 3);
+    assert.ok(clock.nowAfter(edits[0]) > edits[0]);
+  }
+  assert.ok(clock.now() < stamp({ physicalUs: NOW_MS * 1000 }));
+});
+
+test("nowAfter has the clock's time if the stored timestamps are older, and refuses what nothing can follow", () => {
+  const clock = device(0);
+  const issued = [clock.now(), clock.nowAfter(), clock.nowAfter(stamp({ physicalUs: 7 })), clock.now()];
+  assert.deepEqual([...new Set(issued)].sort(), issued);
+  for (const stored of ["", "noon", NOW_MS, new Date(NOW_MS), [issued[0]], "f".repeat(32)]) {
+    assert.throws(() => clock.nowAfter(stored), { name: "InvalidTimestamp" }, String(stored));
+  }
+});
+
+test("a clock merges its own provisional timestamps in both forms, and its timestamps compare with Python's JSON", () => {
+  const clock = device(0);
+  const issued = [clock.now()];
+  issued.push(clock.update(issued[0]));
+  issued.push(clock.update(hex(issued[1])));
+  assert.deepEqual([...new Set(issued)].sort(), issued);
+  assert.ok(issued[0] > "00000_2025-12-31T23:59:59.999999Z_0000_00000000002a");
+  assert.ok(issued[2] < "00000_2026-01-01T00:00:00.000001Z_0000_00000000002a");
+});
+
+test("a new clock joins an epoch up to 1,440, and a later epoch only if the sender is trusted", () => {
+  const clock = device(0);
+  assert.throws(() => clock.update(stamp({ epoch: 1441 })), { name: "EpochError" });
+  assert.equal(fields(clock.update(stamp({ epoch: 1440 }))).epoch, 1440);
+  assert.equal(fields(clock.update(stamp({ epoch: 1441 }))).epoch, 1441, "joining starts no pause");
+  assert.equal(fields(device(0).update(stamp({ epoch: 65535 }), { trusted: true })).epoch, 65535);
 });
 
 test("requests to servers whose clocks differ within the drift limit keep their order", async () => {

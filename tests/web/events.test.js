@@ -210,6 +210,23 @@ test("a planned end is no failure, and only a received position is sent for veri
   assert.deepEqual(queries, [`?after=${hex(ids[0])}`, `?after=${hex(ids[1])}&resume=1`]);
 });
 
+test("a position that version 0.15 has saved resumes a feed, and the bounds of a gap compare with its events", async () => {
+  const [saved, until] = stamps(2);
+  const fetch = async (url) => {
+    assert.equal(url.search, `?after=${hex(saved)}&resume=1`);
+    return responding(message(until, { after: hex(saved), until: hex(until) }, "gap"));
+  };
+  const feed = events("http://localhost/events", { after: hex(saved), resume: true, fetch, onretry: assert.fail });
+  assert.deepEqual(await take(feed, 1), [{ stamp: until, type: "gap", data: { after: saved, until } }]);
+});
+
+test("feeds are merged in order if one of them has hexadecimal timestamps", async () => {
+  const all = stamps(4);
+  const streamOf = (ids) => ReadableStream.from(ids.map((id) => ({ stamp: id, type: "event" })));
+  const merged = await take(inOrder([streamOf([all[0], all[2]].map(hex)), streamOf([all[1], all[3]])]), 4);
+  assert.deepEqual(merged.map((event) => [event.stamp, event.late]), all.map((id) => [id, false]));
+});
+
 test("a message keeps the previous id, and its default type is message", async () => {
   const [id] = stamps(1);
   const fetch = async () => responding(`id: ${id}\n\nevent: ping\ndata: 1\n\ndata: 2\n\n`);

@@ -82,7 +82,8 @@ export class Clock {
    * A new timestamp that is greater than the stored timestamps, however wrong any clock is: `row.at = clock.nowAfter(row.at)`.
    *
    * `null` and `undefined` are skipped. The clock does not merge the stored timestamps, so a wrong timestamp affects only the
-   * value that it belongs to. The result is never provisional, so `restamp` does not move it.
+   * value that it belongs to. The result is never provisional, so `restamp` does not move it. Correct a provisional
+   * timestamp before you pass it, because `restamp` can move that timestamp past the result.
    */
   nowAfter(...stored: (Timestamp | null | undefined)[]): Timestamp;
 
@@ -90,8 +91,8 @@ export class Clock {
    * Merge a received timestamp, and return a new one that is greater.
    *
    * Throws a `DriftError` if the timestamp is ahead of `interval().latest` by more than the drift limit, an `EpochError` if the
-   * epoch would rise by more than one or twice within a minute, or a `NodeCollision`. It then changes nothing. With `trusted`,
-   * the epoch may rise by any number of steps.
+   * epoch would rise by more than one or twice within a minute, or a `NodeCollision`. It then changes nothing. A clock that
+   * has not issued a timestamp yet joins any epoch up to 1,440. With `trusted`, the epoch may rise by any number of steps.
    */
   update(timestamp: Timestamp, options?: { trusted?: boolean }): Timestamp;
 

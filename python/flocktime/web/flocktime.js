@@ -103,6 +103,7 @@ function successor({ epoch, physicalUs, logical }, node) {
 const HORIZON_US = MAX_US - 86_400_000_000; // the last day stays free, so that the counter cannot carry into the epoch
 const MAX_LEAD_US = 500_000;
 const EPOCH_STEP_MS = 60_000;
+const MAX_JOINED_EPOCH = 1440; // for a new clock, so that one timestamp cannot use up all epochs
 const DRIFT = 0.0002; // two quartz clocks, each up to 100 ppm wrong
 const NOTICEABLE_SLEEP_MS = 100;
 const GRAINS_MS = [100, 16.667, 1]; // browsers round performance.now(), those that protect privacy by more
@@ -203,7 +204,8 @@ export class Clock {
       throw fault("DriftError", `timestamp ${timestamp} is ${lead / 1e6} s ahead; the limit is 0.5 s. ${remedy}.`);
     }
     const now = this.#now();
-    const steps = trusted || this.#last === ZERO ? 0 : epoch - own;
+    const joins = this.#last === ZERO && epoch <= MAX_JOINED_EPOCH;
+    const steps = trusted || joins ? 0 : epoch - own;
     if (steps > 1 || (steps && now < this.#steppedAt + EPOCH_STEP_MS)) {
       throw fault("EpochError", `timestamp ${timestamp} is beyond epoch ${own}, which rises by one, and once a minute.`);
     }
@@ -456,7 +458,7 @@ function parseEvent({ id, event, data }) {
   try {
     const parsed = { stamp: text(id), type: event || "message", data: parseJson(data) };
     if (event === "gap") {
-      parsed.data.after &&= text(parsed.data.after); // it is empty if the feed was
+      parsed.data.after &&= text(parsed.data.after); // both are empty if the feed has no position yet
       parsed.data.until &&= text(parsed.data.until);
     }
     return parsed;
@@ -483,7 +485,7 @@ export function inOrder(feeds, { maxSilence = 5000, maxWait = Infinity } = {}) {
   const capacity = maxWait === Infinity ? 1 : READ_AHEAD;
   const inputs = feeds.map((feed, index) => ({ index, reader: feed.getReader(), reached: "", queue: [] }));
   const cancel = () => Promise.allSettled(inputs.map(({ reader }) => reader.cancel()));
-  const firstStamp = ({ queue }) => queue[0].event.stamp;
+  const firstStamp = ({ queue }) => queue[0].stamp;
   let changed = () => {};
   let failure;
 
@@ -493,12 +495,11 @@ export function inOrder(feeds, { maxSilence = 5000, maxWait = Infinity } = {}) {
     input.since ??= performance.now();
     try {
       const { done, value } = await input.reader.read();
-      const reached = done ? END : text(value.stamp);
+      let reached = done ? END : value.stamp;
+      if (HEX.test(reached)) reached = text(reached); // from a stream that the application has made
       if (reached > input.reached) input.since = null;
       input.reached = reached;
-      if (!done && value.type !== "watermark") {
-        input.queue.push({ event: { ...value, stamp: reached }, due: performance.now() + maxWait });
-      }
+      if (!done && value.type !== "watermark") input.queue.push({ event: value, stamp: reached, due: performance.now() + maxWait });
     } catch (error) {
       failure = error;
     }
@@ -522,11 +523,11 @@ export function inOrder(feeds, { maxSilence = 5000, maxWait = Infinity } = {}) {
       const patience = Math.min(silentAt, ...waiting.map(({ queue }) => queue[0].due)) - performance.now();
       if (next && patience <= 0) {
         const { index, queue } = next;
-        const { event } = queue.shift();
+        const { event, stamp } = queue.shift();
         const paused = performance.now();
-        yield { ...event, feed: index, late: event.stamp < released, missing: behind.map((input) => input.index) };
+        yield { ...event, stamp, feed: index, late: stamp < released, missing: behind.map((input) => input.index) };
         for (const input of inputs) if (input.since) input.since += performance.now() - paused; // no feed was read
-        if (event.stamp > released) released = event.stamp;
+        if (stamp > released) released = stamp;
       } else {
         const timer = next && setTimeout(() => changed(), patience);
         await new Promise((resolve) => (changed = resolve));
