@@ -16,6 +16,7 @@ MsgpackTimestamp = type("Timestamp", (), {"__module__": "msgpack.ext"})
 CALLS = {
     "update": lambda value: Clock().update(value),
     "now_after": lambda value: Clock().now_after(value),
+    "admit": lambda value: Clock().admit(value, None),
     "push": lambda value: EventBuffer(5).push("paid", value),
     "push_many": lambda value: EventBuffer(5).push_many(["paid"], [value]),
 }

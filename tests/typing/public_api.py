@@ -310,6 +310,7 @@ async def intervals(clock: Clock, ts: Timestamp) -> None:
     assert_type(interval.status, str)
     assert_type(interval.bound_source, str | None)
     assert_type(interval.width, timedelta | None)
+    assert_type(clock.admit(ts, None), Timestamp)
     assert_type(clock.after(ts), bool)
     assert_type(clock.before(ts), bool)
     assert_type(clock.wait_until(ts, timedelta(seconds=1)), Interval)
