@@ -1,0 +1,1 @@
+"""The example of ``docs/guide/offline.md``."""

@@ -1,0 +1,106 @@
+"""The example's server and client in seeded histories, in simulated time. ``histories.js`` contains the checks."""
+
+from __future__ import annotations
+
+import asyncio
+import json
+import shutil
+import subprocess
+import sys
+from importlib.resources import files
+from importlib.util import module_from_spec, spec_from_file_location
+from pathlib import Path
+
+import httpx
+import pytest
+from sqlalchemy import select
+from sqlalchemy.orm import Session
+
+import flocktime
+from tests.reach import sometimes
+from tests.repository import ROOT
+from tests.web.test_javascript import NODE, has_node
+
+EXAMPLE = ROOT / "examples/offline"
+
+pytestmark = pytest.mark.skipif(not has_node(), reason="there is no Node 26 or newer")
+
+
+class Server:
+    """The example's server. Its pages have two cells, and a restart keeps only the database."""
+
+    def __init__(self, tables, monkeypatch):
+        self.tables = tables
+        self.code = compile((EXAMPLE / "server.py").read_text(), "server.py", "exec", dont_inherit=True)
+        self.now_us = 0
+        monkeypatch.setattr(flocktime, "instrument", lambda: self.clock)
+
+    def start(self, order):
+        self.clock = flocktime.Clock(source=lambda: (self.now_us + order["skewUs"]) * 1000, epoch=order["epoch"])
+        namespace = {"__name__": "server"}
+        exec(self.code, namespace)
+        namespace["PAGE_SIZE"] = 2
+        namespace["SESSIONS"]["secret"] = order["user"]
+        with Session(self.tables.engine) as db, db.begin():
+            db.merge(self.tables.User(name=order["user"]))
+        self.transport = httpx.ASGITransport(namespace["app"], client=("203.0.113.9", 1))
+
+    async def post(self, order):
+        headers = order["headers"] | {"cookie": "session=secret"}
+        request = httpx.Request("POST", "http://notes/sync", content=order["body"], headers=headers)
+        response = await self.transport.handle_async_request(request)
+        await response.aread()
+        with Session(self.tables.engine) as db:
+            cells = db.scalars(select(self.tables.Cell).filter_by(user=order["user"]).order_by("key")).all()
+            receipts = db.scalars(select(self.tables.Receipt).filter_by(user=order["user"])).all()
+        return {
+            "status": response.status_code,
+            "headers": dict(response.headers),
+            "body": response.text,
+            "cells": {each.key: {"value": each.value, "at": str(each.at)} for each in cells},
+            "receipts": [{"key": each.key, "series": str(each.series), "sent": str(each.sent)} for each in receipts],
+            "aheadMs": self.clock.ahead_by.total_seconds() * 1000,
+            "epoch": self.clock.epoch,
+        }
+
+    async def serve(self, node):
+        """Answer the orders of ``histories.js``, and return its result."""
+        while (order := json.loads(node.stdout.readline()))["do"] != "end":
+            self.now_us = order["us"]
+            answer = self.start(order) if order["do"] == "start" else await self.post(order)
+            print(json.dumps(answer), file=node.stdin, flush=True)
+        return order
+
+
+@pytest.fixture(params=["sqlite", "postgresql"])
+def server(request, tmp_path, monkeypatch):
+    url = f"sqlite:///{tmp_path}/notes.db"
+    if request.param == "postgresql":
+        url = f"postgresql+psycopg://postgres@/postgres?host={request.getfixturevalue('postgres')}"
+    monkeypatch.setenv("DATABASE", url)
+    spec = spec_from_file_location("tables", EXAMPLE / "tables.py")
+    tables = module_from_spec(spec)
+    monkeypatch.setitem(sys.modules, "tables", tables)
+    spec.loader.exec_module(tables)
+    yield Server(tables, monkeypatch)
+    tables.Base.metadata.drop_all(tables.engine)
+    tables.engine.dispose()
+
+
+def test_histories(server, tmp_path, seed, campaign):
+    """All clients converge, no edit loses to an edit that it has seen, a retry changes nothing, no future timestamp is stored,
+    the server's epoch stays, and a rejected edit is reported and blocks nothing.
+    """
+    store = (EXAMPLE / "store.js").read_text()
+    assert "BATCH_SIZE = 25" in store
+    (tmp_path / "store.js").write_text(store.replace("BATCH_SIZE = 25", "BATCH_SIZE = 4"))
+    (tmp_path / "flocktime.js").write_bytes((files("flocktime.web") / "flocktime.js").read_bytes())
+    (tmp_path / "package.json").write_text('{"type": "module"}')
+    shutil.copy(Path(__file__).with_name("histories.js"), tmp_path)
+    command = [NODE, "histories.js", str(seed), "200" if campaign else "5"]
+    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as node:
+        result = asyncio.run(server.serve(node))
+    print(result["counts"])
+    assert result["violations"] == {}, "each broken promise is shown with the first seed that breaks it"
+    for outcome, count in result["counts"].items():
+        sometimes(count, outcome)
