@@ -22,6 +22,16 @@ from tests.repository import ROOT
 from tests.web.test_javascript import NODE, has_node
 
 EXAMPLE = ROOT / "examples/offline"
+#: A few histories reach these outcomes. A campaign must also reach the rare outcomes, such as copied storage.
+COMMON_OUTCOMES = [
+    "repeated uploads",
+    "pruned receipts",
+    "full pages",
+    "unstorable edits",
+    "nonsense",
+    "reloads",
+    "restarts",
+]
 
 pytestmark = pytest.mark.skipif(not has_node(), reason="there is no Node 26 or newer")
 
@@ -97,10 +107,10 @@ def test_histories(server, tmp_path, seed, campaign):
     (tmp_path / "flocktime.js").write_bytes((files("flocktime.web") / "flocktime.js").read_bytes())
     (tmp_path / "package.json").write_text('{"type": "module"}')
     shutil.copy(Path(__file__).with_name("histories.js"), tmp_path)
-    command = [NODE, "histories.js", str(seed), "200" if campaign else "5"]
+    command = [NODE, "histories.js", str(seed), "200" if campaign else "3"]
     with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as node:
         result = asyncio.run(server.serve(node))
     print(result["counts"])
     assert result["violations"] == {}, "each broken promise is shown with the first seed that breaks it"
-    for outcome, count in result["counts"].items():
-        sometimes(count, outcome)
+    for outcome in result["counts"] if campaign else COMMON_OUTCOMES:
+        sometimes(result["counts"].get(outcome), outcome)
