@@ -19,7 +19,9 @@ class Base(DeclarativeBase):
 
 class Note(Replicated, Base):
     __tablename__ = "notes"
-    sync_clock = Clock(source=SkewedSource(float(sys.argv[2])))  # in real life, Clock()
+    sync_clock = Clock(
+        source=SkewedSource(float(sys.argv[2]))
+    )  # a wrong clock for the demo; omit this line in real life
 
     title: Mapped[str] = mapped_column(primary_key=True)
     text: Mapped[str]

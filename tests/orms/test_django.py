@@ -122,7 +122,7 @@ def test_the_system_check(apps) -> None:
     plain, good = model_with("Plain", models.Model), chosen("Good")
     assert good.check() == chosen("Proxy", Clocked, parent=models.ForeignKey(good, models.CASCADE)).check() == []
     for message, model in [
-        ("needs the class attribute sync_clock", model_with("A", ReplicatedModel)),
+        ("sync_clock must be a Clock or a Flock, not str", model_with("A", ReplicatedModel, sync_clock="clock")),
         ("manager other", chosen("B", other=models.Manager())),
         ("on_delete of owner", chosen("C", owner=models.ForeignKey(plain, models.SET_NULL, null=True))),
         ("table of tags", chosen("D", tags=models.ManyToManyField(good))),
@@ -281,8 +281,10 @@ def test_a_field_that_sets_itself(new_alias, engine_name) -> None:
     clone.pk = None
     clone.save()
     assert clone.changed == clock.last
-    with pytest.raises(TypeError, match="must be a Clock or a Flock, not bool"):
-        TimestampField(auto_now=True)
+    with pytest.raises(TypeError, match="auto_now must be True, False, a Clock or a Flock, not str"):
+        TimestampField(auto_now="yes")
+    with pytest.raises(TypeError, match="needs the argument field"):
+        NowAfter("changed")
 
 
 MODEL = """
@@ -339,7 +341,7 @@ def test_migrations(new_database, engine_name, tmp_path) -> None:
         run_python("-c", MIGRATE, database, then, cwd=tmp_path)
 
     migrate(MODEL.format(base="models.Model", field=""), OLD_ROWS)
-    model = MODEL.format(base="ReplicatedModel", field="changed = TimestampField(auto_now=sync_clock, null=True)")
+    model = MODEL.format(base="ReplicatedModel", field="changed = TimestampField(auto_now=True, null=True)")
     migrate(model, "")
     (second,) = app.glob("migrations/0002*.py")
     fill = f"from django.db import migrations\n{source('guide/databases.md', 'RunPython')}"

@@ -141,10 +141,11 @@ def test_mappings_that_change_rows_unseen(base, attributes, message) -> None:
         base.registry.configure()
 
 
-def test_a_model_needs_a_clock_and_one_table(base, new_session) -> None:
+def test_a_model_needs_a_valid_clock_and_one_table(base, new_session) -> None:
     """Single-table inheritance works."""
-    with pytest.raises(ReplicationError, match="Other needs the class attribute sync_clock"):
-        type("Other", (Replicated, base), {"__tablename__": "others", "id": mapped_column(sa.Uuid, primary_key=True)})
+    key = mapped_column(sa.Uuid, primary_key=True)
+    with pytest.raises(ReplicationError, match="sync_clock must be a Clock or a Flock, not str"):
+        type("Other", (Replicated, base), {"__tablename__": "others", "sync_clock": "clock", "id": key})
     thing = _model(base, kind=mapped_column(sa.String(9)), __mapper_args__={"polymorphic_on": "kind"})
     lamp = type(
         "Lamp", (thing,), {"watts": mapped_column(sa.Integer), "__mapper_args__": {"polymorphic_identity": "lamp"}}
@@ -431,7 +432,7 @@ def test_alembic(new_database, engine_name, tmp_path) -> None:
 
     They also create a replicated table. The documented migration fills the new column.
     """
-    column = "changed: Mapped[Timestamp | None] = mapped_column(TimestampType, onupdate=NowAfter(sync_clock))"
+    column = "changed: Mapped[Timestamp | None] = mapped_column(TimestampType, default=NowAfter(), onupdate=NowAfter())"
     models = [MODEL.format(bases="Base", column=""), MODEL.format(bases="Replicated, Base", column=column)]
     command = [
         "-c",

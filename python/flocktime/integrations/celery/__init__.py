@@ -15,6 +15,7 @@ from celery.backends.rpc import RPCBackend
 
 from flocktime.integrations._shared import celery_results, celery_tasks
 from flocktime.integrations._shared.carriers import clock_and_flock
+from flocktime.integrations._shared.default_clock import register_receiver
 
 if TYPE_CHECKING:
     from flocktime import Clock, Flock
@@ -40,7 +41,8 @@ def connect(clock: Clock | Flock) -> None:
     >>> from flocktime import Clock
     >>> connect(Clock(name="orders"))
     """
-    clock_and_flock(clock)  # raises TypeError here, because Celery only logs the exceptions of a signal's receivers
+    own_clock, _ = clock_and_flock(clock)  # raises TypeError here, because Celery only logs the exceptions of signals
+    register_receiver(own_clock)
     celery_tasks.explicit = clock
     celery_tasks.connect_signals(signals)
     celery_tasks.wrap_task(Task)

@@ -26,6 +26,7 @@ from flocktime import Clock, InvalidTimestamp, Timestamp
 from flocktime._process_clock import register_holder
 from flocktime.integrations._shared import columns as _columns
 from flocktime.integrations._shared.carriers import clock_and_flock
+from flocktime.integrations._shared.default_clock import default_clock
 from flocktime.integrations.django._middleware import FlocktimeMiddleware
 from flocktime.integrations.django._packages import describe_to_packages
 
@@ -44,8 +45,7 @@ class TimestampField(BinaryField):
 
     Each value takes 16 bytes: ``bytea`` in PostgreSQL, ``binary(16)`` in MySQL and MariaDB, and ``BLOB`` in SQLite.
 
-    Pass ``default=clock.now`` to give each new object a timestamp. The field is not editable in forms or the admin unless you
-    pass ``editable=True``.
+    The field is not editable in forms or the admin unless you pass ``editable=True``.
 
     Queries, forms and fixtures accept a ``Timestamp``, or the result of its ``to_str``, ``to_hex`` or ``to_bytes``. Any other
     value raises ``ValidationError``. Expressions such as ``at__range=(ts, F("refunded"))`` and custom lookups work too.
@@ -53,25 +53,36 @@ class TimestampField(BinaryField):
     Django REST framework, drf-spectacular and django-filter treat the field as a string.
 
     Args:
-        auto_now: A clock or a flock. Every ``save()`` then sets the field to a timestamp that is greater than the stored
-            value, even with ``update_fields``. For ``QuerySet.update``, use ``NowAfter``.
+        auto_now: Whether every ``save()`` sets the field to a timestamp that is greater than the stored value, even with
+            ``update_fields``. ``True`` uses the clock of ``instrument`` or of your middleware. To use another clock, pass that
+            clock or its flock. For ``QuerySet.update``, use ``NowAfter``.
+        auto_now_add: Whether inserting a row sets the field to a new timestamp. It accepts the same values as ``auto_now``.
 
     Raises:
-        TypeError: ``auto_now`` is neither a ``Clock`` nor a ``Flock``.
+        TypeError: ``auto_now`` or ``auto_now_add`` is not a ``bool``, a ``Clock`` or a ``Flock``.
 
-    >>> changed = TimestampField(auto_now=Clock())
+    >>> created = TimestampField(auto_now_add=True)
+    >>> changed = TimestampField(auto_now=True)
     """
 
     description = "A timestamp of flocktime"
     empty_strings_allowed = False
 
-    def __init__(self, *args: Any, auto_now: Clock | Flock | None = None, **kwargs: Any) -> None:
-        self._auto_now_clock = None if auto_now is None else clock_and_flock(auto_now)[0]
+    def __init__(
+        self,
+        *args: Any,
+        auto_now: bool | Clock | Flock | None = False,
+        auto_now_add: bool | Clock | Flock | None = False,
+        **kwargs: Any,
+    ) -> None:
+        # Under their public names, these options would make Django's schema editor fill the column with a datetime.
+        self._auto_now = _checked_option("auto_now", auto_now)
+        self._auto_now_add = _checked_option("auto_now_add", auto_now_add)
         super().__init__(*args, **kwargs)
         register_holder(self, "a TimestampField", TimestampField._uses)
 
     def _uses(self, clock: Clock) -> bool:
-        return self._auto_now_clock is clock or _columns.is_method_of(self.default, clock)
+        return clock in (self._auto_now, self._auto_now_add) or _columns.is_method_of(self.default, clock)
 
     def contribute_to_class(self, cls: Any, name: str, **kwargs: Any) -> None:
         """Add the field to a model."""
@@ -84,31 +95,45 @@ class TimestampField(BinaryField):
 
     def pre_save(self, model_instance: Any, add: bool) -> Any:
         """Return the value to save. With ``auto_now``, the UPDATE computes the value, and the object loads it on first access."""
-        if not self._sets_itself():
+        is_automatic = self._sets_itself() or (add and self._sets_itself_on_insert())
+        if not is_automatic:
             return super().pre_save(model_instance, add)
         clock = self._clock_for(model_instance)
         timestamp = clock._now_automatic() if add else _OUTDATED
         setattr(model_instance, self.attname, timestamp)
         return timestamp if add else NowAfter(clock, self.name)
 
+    def get_pk_value_on_save(self, instance: Any) -> Any:
+        """Return the primary key of a new object. ``bulk_create`` would otherwise expect the database to generate it."""
+        if self._sets_itself_on_insert():
+            return self._clock_for(instance)._now_automatic()
+        return super().get_pk_value_on_save(instance)
+
     def _sets_itself(self) -> bool:
-        return self._auto_now_clock is not None and self._allows_auto_now()
+        return bool(self._auto_now) and self._allows_auto_now()
+
+    def _sets_itself_on_insert(self) -> bool:
+        return bool(self._auto_now_add) and self._allows_auto_now()
 
     def _allows_auto_now(self) -> bool:
         """A package that copies a field, such as django-simple-history, sets ``auto_now = False`` to keep the copied values."""
         return getattr(self, "auto_now", True)
 
     def _clock_for(self, _row: Any) -> Clock:
-        assert self._auto_now_clock is not None
-        return self._auto_now_clock
+        option = self._auto_now or self._auto_now_add
+        return option if isinstance(option, Clock) else default_clock()
 
     def db_type(self, connection: Any) -> Any:
         """Return the column type for this database."""
         return "binary(16)" if connection.vendor == "mysql" else super().db_type(connection)
 
     def deconstruct(self) -> Any:
-        """Return the field's arguments for a migration, without the clock."""
+        """Return the field's arguments for a migration, except those that contain a clock."""
         name, path, args, kwargs = super().deconstruct()
+        if self._auto_now is True and self._allows_auto_now():
+            kwargs["auto_now"] = True
+        if self._auto_now_add is True and self._allows_auto_now():
+            kwargs["auto_now_add"] = True
         if isinstance(getattr(kwargs.get("default"), "__self__", None), Clock):
             del kwargs["default"]
         return name, path, args, kwargs
@@ -159,6 +184,15 @@ class TimestampField(BinaryField):
         return super().formfield(**{"form_class": _Text, "empty_value": None, **kwargs})
 
 
+def _checked_option(name: str, value: bool | Clock | Flock | None) -> bool | Clock:
+    if value is None or isinstance(value, bool):
+        return bool(value)
+    try:
+        return clock_and_flock(value)[0]
+    except TypeError:
+        raise TypeError(f"{name} must be True, False, a Clock or a Flock, not {type(value).__name__}") from None
+
+
 class NowAfter(Expression):
     """An expression for ``QuerySet.update`` that increases a timestamp field, like ``clock.now_after(old_value)``.
 
@@ -166,20 +200,22 @@ class NowAfter(Expression):
     stored value.
 
     Args:
-        clock: This process's clock, or its flock.
+        clock: A clock or a flock. By default, the update uses the clock of ``instrument`` or of your middleware.
         field: The name of the ``TimestampField``.
 
     Raises:
-        TypeError: ``clock`` is neither a ``Clock`` nor a ``Flock``.
+        TypeError: ``clock`` is neither a ``Clock`` nor a ``Flock``, or ``field`` is missing.
 
-    >>> values = {"paid": True, "changed": NowAfter(Clock(), "changed")}  # Order.objects.update(**values)
+    >>> values = {"paid": True, "changed": NowAfter(field="changed")}  # Order.objects.update(**values)
     """
 
     output_field = TimestampField()
     contains_aggregate = contains_over_clause = False
 
-    def __init__(self, clock: Clock | Flock, field: str) -> None:
-        self._clock, _ = clock_and_flock(clock)
+    def __init__(self, clock: Clock | Flock | None = None, field: str | None = None) -> None:
+        if field is None:
+            raise TypeError('NowAfter needs the argument field, as in NowAfter(field="changed")')
+        self._clock = None if clock is None else clock_and_flock(clock)[0]
         self._field = field
 
     def resolve_expression(self, *_: Any, **__: Any) -> NowAfter:
@@ -199,7 +235,8 @@ class NowAfter(Expression):
         return sql, self._parameters()
 
     def _parameters(self) -> tuple[bytes, ...]:
-        now = self._clock._now_automatic().to_bytes()
+        clock = self._clock or default_clock()
+        now = clock._now_automatic().to_bytes()
         return now, _columns.random_node(), now
 
 

@@ -18,6 +18,7 @@ from flocktime import LeaseExpired, NotReady
 from flocktime._process.callers import forwarded_in_environ
 from flocktime.integrations._shared import unconnected
 from flocktime.integrations._shared.carriers import clock_and_flock
+from flocktime.integrations._shared.default_clock import register_receiver
 from flocktime.integrations._shared.receiving import receive
 from flocktime.integrations._shared.sending import inject_http
 from flocktime.integrations._shared.servers import (
@@ -62,6 +63,7 @@ class FlocktimeMiddleware:
 
     def __init__(self, get_response: Callable[[Any], Any]) -> None:
         self._clock, self._flock = clock_and_flock(_configured_clock())
+        register_receiver(self._clock)
         self._private_only = getattr(conf.settings, "FLOCKTIME_PRIVATE_ONLY", False)
         self._get_response = get_response
         self._is_async = iscoroutinefunction(get_response)
