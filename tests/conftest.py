@@ -22,6 +22,7 @@ except ModuleNotFoundError as error:
     sys.exit("ERROR: the tests need an installed flocktime: pip install -e '.[testing]'")
 
 from flocktime import _process_clock
+from flocktime.integrations._shared import default_clock
 from tests import quick
 from tests.campaigns.host_page import records
 from tests.databases import mariadb, mysql, postgres, postgres_pair  # noqa: F401  # fixtures
@@ -169,6 +170,8 @@ def rng(seed: int) -> Random:
 def _new_process_clock() -> None:
     """A buffer that an earlier test has left behind would keep that test's clock, with its frozen date or its epoch."""
     _process_clock._current = None
+    default_clock.receivers.clear()
+    default_clock._latest = None
 
 
 @pytest.fixture(scope="session", autouse=True)

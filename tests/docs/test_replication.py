@@ -58,7 +58,8 @@ for at in (2, 0, 2, 1):
 assert us.get_one(Note, key).text == "c"
 
 since = 0
-for event in reversed([Event(at=clock.now(), body={"paid": paid}) for paid in (1, 2)]):
+from flocktime import instrument
+for event in reversed([Event(at=instrument().now(), body={"paid": paid}) for paid in (1, 2)]):
     eu.add(event)
     eu.commit()
     since = publish(eu, since)

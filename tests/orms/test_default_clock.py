@@ -18,7 +18,6 @@ from sqlmodel import Field, SQLModel
 
 from flocktime import Clock, Timestamp
 from flocktime.integrations import asgi, django, wsgi
-from flocktime.integrations._shared import default_clock
 from flocktime.integrations.headers import extract
 from flocktime.integrations.replication import django as django_replication
 from flocktime.integrations.replication.sqlalchemy import Replicated
@@ -28,13 +27,6 @@ from tests.instrument.programs import run
 
 #: The caller's clock is so far ahead, and the servers accept that. A row from any other clock sorts before the request.
 LEAD = timedelta(hours=1)
-
-
-@pytest.fixture(autouse=True)
-def _no_receivers(monkeypatch):
-    """Clocks of earlier tests are not registered."""
-    default_clock.receivers.clear()
-    monkeypatch.setattr(default_clock, "_latest", None)
 
 
 def new_clock(**options):
