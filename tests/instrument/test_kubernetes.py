@@ -70,6 +70,7 @@ def pod(monkeypatch, tmp_path):
     monkeypatch.setattr("aiohttp.connector.DefaultResolver", aiohttp.ThreadedResolver)  # aiodns would bypass the mock.
     monkeypatch.setattr(kubernetes, "_RESOLV_CONF", settings)
     monkeypatch.setattr(kubernetes, "monotonic", lambda: pod.now_s)
+    monkeypatch.setattr(kubernetes, "monotonic_ns", lambda: round(pod.now_s * 1e9))
     monkeypatch.setattr(kubernetes, "_WAIT_S", 100)
     kubernetes._search_domains.cache_clear()
     yield pod

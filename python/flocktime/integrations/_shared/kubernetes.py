@@ -17,7 +17,7 @@ from itertools import pairwise
 from pathlib import Path
 from typing import Final
 
-from flocktime._process.monotonic import monotonic
+from flocktime._process.monotonic import monotonic, monotonic_ns
 
 _RESOLV_CONF: Final = Path("/etc/resolv.conf")
 #: ``service.namespace``, ``pod.service`` or ``pod.service.namespace``. With a final dot, such a name is a public name.
@@ -43,7 +43,8 @@ _MAX_ANSWERS: Final = 1024
 @dataclass(frozen=True, slots=True)
 class _Answer:
     target: str | None
-    expires_s: float
+    #: In nanoseconds, because each request compares it with the clock, and converting a reading to seconds is slower.
+    expires_ns: int
     was_quick: bool
     has_failed: bool
 
@@ -68,7 +69,7 @@ def service_target(host: str) -> str | None:
     ``ExternalName`` leads to any other name. Outside a pod, nothing is looked up.
     """
     answer = _answers.get(host)
-    if answer is not None and monotonic() < answer.expires_s:
+    if answer is not None and monotonic_ns() < answer.expires_ns:
         return answer.target
     if "KUBERNETES_SERVICE_HOST" not in os.environ or not _full_names(host):
         return None
@@ -120,9 +121,9 @@ def _look_up(host: str, lookup: _Lookup) -> None:
         has_failed = True
         if previous is None or not previous.has_failed:
             lifetime_s = 0.0  # The next request tries again, but a name server that keeps failing is not flooded.
-    now_s = monotonic()
-    was_quick = now_s - lookup.started_s < _QUICK_S
-    _remember(host, _Answer(target, now_s + lifetime_s, was_quick, has_failed))
+    was_quick = monotonic() - lookup.started_s < _QUICK_S
+    expires_ns = monotonic_ns() + round(lifetime_s * 1e9)
+    _remember(host, _Answer(target, expires_ns, was_quick, has_failed))
     _lookups.pop(host, None)
     lookup.done.set()
 
@@ -132,7 +133,7 @@ def _remember(host: str, answer: _Answer) -> None:
     _answers[host] = answer
     answers = _answers.copy()
     if len(answers) > _MAX_ANSWERS:
-        ranked = sorted(answers, key=lambda name: (answers[name].target is not None, answers[name].expires_s))
+        ranked = sorted(answers, key=lambda name: (answers[name].target is not None, answers[name].expires_ns))
         for name in ranked[: _MAX_ANSWERS // 4]:
             _answers.pop(name, None)
 
