@@ -78,9 +78,12 @@ def check_hostile_headers(
         assert receiver.ahead_by.total_seconds() < SERVER_BEHIND_S, f"{case}: the clock follows the header"
         warnings = [record for record in caplog.records if record.name == "flocktime"]
         assert bool(warnings) == is_refused, f"{case}: {warnings}"
-    adopted = headers.counters(receiver)["adopted"]
-    send([(HEADER, str(Timestamp(5, node=1)))])
-    assert headers.counters(receiver)["adopted"] == adopted + 1, "the text form is merged"
+    merged = []  # in Celery, the same clock also merges the task's result
+    for form in (Timestamp.to_hex, str):
+        adopted = headers.counters(receiver)["adopted"]
+        send([(HEADER, form(Timestamp(5, node=1)))])
+        merged.append(headers.counters(receiver)["adopted"] - adopted)
+    assert merged[0] == merged[1] > 0, "the text form is merged like the hexadecimal form"
 
 
 def _forget_warnings() -> None:
