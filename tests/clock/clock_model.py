@@ -158,7 +158,7 @@ class ModelClock:
             if policy == "clamp":
                 theirs = (remote.epoch, self.clamped(physical))
             counted = "clamped" if policy == "clamp" else "adopted_beyond_limit"
-        if theirs[0] > state[0] and not trusted and self.is_guarded() and not self.may_step(theirs[0]):
+        if theirs[0] > state[0] and not trusted and not self.may_rise(theirs[0]):
             self.refuse("refused_epoch")
             raise EpochError("refused", remote=remote, epoch=self.state[0], proposed=theirs[0])
         if remote.node == self.node and self.is_collision(theirs, state):
@@ -189,12 +189,18 @@ class ModelClock:
         return state
 
     def is_guarded(self) -> bool:
-        """Only a clock without a timestamp and without a given epoch accepts any epoch."""
+        """Only a clock without a timestamp and without a given epoch is exempt from the rate limit."""
         return self.begun or self.is_told
 
     def is_joining(self) -> bool:
         """The clock is in its first minute, and only the library has issued its timestamps."""
         return self.issued_only_on_the_side and self.monotonic_ns() - self.started_ns < MINUTE_NS
+
+    def may_rise(self, proposed: int) -> bool:
+        """Whether an untrusted timestamp may raise the epoch. An unused clock joins an epoch up to 1,440."""
+        if self.is_guarded():
+            return self.may_step(proposed)
+        return proposed <= 1_440
 
     def may_step(self, proposed: int) -> bool:
         """The epoch may rise by one, a minute after the latest untrusted step, or up to 15 while the clock joins."""

@@ -248,8 +248,8 @@ def epochs_are_guarded(make: Make, rng: Random) -> None:
 
 
 def newcomers_join(make: Make, rng: Random) -> None:
-    """A clock that has neither issued nor loaded a timestamp joins in any epoch, once."""
-    epoch = rng.randrange(2, MAX_EPOCH - 3)
+    """A clock that has neither issued nor loaded a timestamp joins an epoch up to 1,440, once."""
+    epoch = rng.randrange(2, 1_441)
     clock = make(source=ManualSource(start_us=NOW_US), node=1)
     assert clock.update(stamp(NOW_US, 0, node=2, epoch=epoch)).epoch == epoch
     for begun in (clock, make(source=ManualSource(start_us=NOW_US), node=1, last=stamp(0))):

@@ -161,13 +161,28 @@ def test_trust_is_a_bool(value: Any, clock: Clock) -> None:
     assert snapshot(clock) == before
 
 
-def test_a_new_clock_joins_in_any_epoch(manual_source: ManualSource) -> None:
-    """A clock without any timestamp accepts any epoch, and may take the next step at once."""
+def test_a_new_clock_joins_a_later_epoch(manual_source: ManualSource) -> None:
+    """A clock without any timestamp skips many epochs, and may take the next step at once."""
     clock = Clock(node=1, source=manual_source)
     assert clock.update(stamp(NOW_US, 5, node=2, epoch=700)) == stamp(NOW_US, 6, node=1, epoch=700)
     with pytest.raises(EpochError):
         clock.update(stamp(NOW_US, 5, node=2, epoch=702))
     assert clock.update(stamp(NOW_US, 5, node=2, epoch=701)).epoch == 701
+
+
+@pytest.mark.parametrize("epoch", [1_441, MAX_EPOCH])
+def test_one_timestamp_cannot_use_up_the_epochs_of_a_new_clock(manual_source: ManualSource, epoch: int) -> None:
+    """Without ``trusted=True``, a new clock joins no epoch above 1,440, not even in the steps of a batch."""
+    clock = Clock(node=1, source=manual_source)
+    highest, beyond = stamp(NOW_US, node=2, epoch=1_440), stamp(NOW_US, node=2, epoch=epoch)
+    with pytest.raises(EpochError, match="trusted=True"):
+        clock.update(beyond)
+    with pytest.raises(EpochError):
+        clock.update_many([highest, beyond])
+    assert (clock.last, clock.stats().refused_epoch) == (None, 2)
+    assert clock.update(highest).epoch == 1_440
+    assert clock.update(stamp(NOW_US, node=2, epoch=1_441)).epoch == 1_441
+    assert Clock(source=manual_source).update(beyond, trusted=True).epoch == epoch
 
 
 def test_a_refusal_leaves_a_clock_new(manual_source: ManualSource) -> None:

@@ -341,6 +341,16 @@ def test_advancing_the_epoch_without_a_quorum(count: int) -> None:
         assert members[0].advance_epoch("drill", force=True).epoch == 1
 
 
+def test_an_epoch_from_a_packet_is_logged(caplog: pytest.LogCaptureFixture) -> None:
+    """Each member logs the new epoch once, with the node that it came from."""
+    with flocks(2) as (first, second):
+        first.clock.update(Timestamp(1, node=5, epoch=1))
+        until(lambda: second.status().epoch == 1)
+        second.clock.now()
+        senders = [line.rpartition(" ")[2] for line in caplog.messages if "moved from epoch 0 to epoch 1" in line]
+        assert senders == ["000000000005", f"{first.clock.node:012x}"]
+
+
 def test_timestamps_from_the_future() -> None:
     """The status and the metrics show how far accepted timestamps are ahead of the clock."""
     with Flock(HERE, on_drift="adopt") as flock:

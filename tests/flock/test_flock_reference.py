@@ -62,6 +62,21 @@ def test_one_call_moves_the_flock(
         assert members[0].move_to_reference(dry_run=True) is None
 
 
+def test_each_member_logs_the_epoch_of_a_step_back(caplog: pytest.LogCaptureFixture) -> None:
+    """A member begins the epoch by itself, or learns it from the packet of a member that was faster."""
+    with off_by(HOUR_S) as members:
+        members[0].move_to_reference()
+        until(lambda: all(member.clock.epoch == 1 for member in members))
+        nodes = [f"node {member.clock.node:012x}" for member in members]
+    lines = [line for line in caplog.messages if "moved from epoch" in line]
+    assert [sum(f"({node}) moved from epoch 0 to epoch 1" in line for line in lines) for node in nodes] == [1] * 4
+    causes = {line.partition(": ")[2] for line in lines}
+    steps = {f"{node} stepped back together with its flock" for node in nodes}
+    packets = {f"it received a timestamp from {node}" for node in nodes}
+    assert causes & steps
+    assert causes <= steps | packets
+
+
 def test_a_dry_run_changes_nothing() -> None:
     """It returns the step, and no member announces it."""
     with off_by(HOUR_S) as members:

@@ -13,12 +13,12 @@ from tests.waiting import until
 
 
 @contextmanager
-def log_handler(action):
+def log_handler(action, words="Such events are not sorted"):
     """Within the block, call ``action`` for the warning."""
 
     class Handler(logging.Handler):
         def emit(self, record):
-            if "Such events are not sorted" in record.getMessage():
+            if words in record.getMessage():
                 action()
 
     handler = Handler()
@@ -43,6 +43,24 @@ def test_a_rejected_epoch_is_named(caplog):
     """The warning reports no lead for an event whose epoch the clock rejects."""
     list(in_order([(stamp_at(0, epoch=60_000), "event")], clock=VirtualTime().clock()))
     assert "feed 0 is in an epoch that the clock rejects" in caplog.text
+
+
+def test_a_handler_that_fails_at_a_new_epoch_loses_no_event():
+    """The merge logs the new epoch of its clock once, and only after it has finished its step."""
+
+    def fail():
+        raise OSError
+
+    feed = [(stamp_at(0, node=9), "old"), (stamp_at(0, node=9, epoch=1), "new")]
+    with (
+        log_handler(fail, "moved from epoch 0 to epoch 1"),
+        closing(in_order(feed, clock=VirtualTime().clock())) as merged,
+    ):
+        events = []
+        with pytest.raises(OSError):
+            events.extend(merged)
+        events.extend(merged)
+    assert [each.event for each in events] == ["old", "new"]
 
 
 @pytest.mark.parametrize("error", [None, OSError, KeyboardInterrupt])

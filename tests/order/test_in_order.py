@@ -141,6 +141,7 @@ def test_the_os_clock_is_set_back(epoch: int, first: int, caplog: pytest.LogCapt
     clock = Clock(source=source)
     if epoch:
         clock.advance_epoch("test", force=True)
+        caplog.clear()
     buffers = [EventBuffer(100, clock=clock) for _ in range(2)]
     clock.now()
     merged = in_order(*buffers, clock=clock if epoch else Clock(source=source), max_wait=TIMEOUT_S)
@@ -167,6 +168,7 @@ def test_an_earlier_epoch_does_not_show_that_the_clock_was_set_back(caplog: pyte
     """Its timestamps may be of any time: a clock in the future is why the next epoch has begun."""
     clock = Clock(source=ManualSource(start_us=NOW_US))
     clock.advance_epoch("a clock was in 2051", force=True)
+    caplog.clear()
     feed = Live()
     merged = in_order(feed, clock=clock, max_wait=TIMEOUT_S)
     for timestamp in (clock.now(), stamp(NOW_US + 10**15)):

@@ -315,7 +315,7 @@ func (c *Clock) update(remote Timestamp) (issued Timestamp, counted string, err 
 // merge applies receive to the clock, and operates the gate. The caller holds the lock.
 func (c *Clock) merge(remote Timestamp, reading int64) (counted string, err error) {
 	gate := gateStep
-	if c.last.State == (State{}) {
+	if c.last.State == (State{}) && remote.Epoch <= maxEpochsToCatchUp {
 		gate = gateOpen
 	} else if c.now().Before(c.shutUntil) {
 		gate = gateShut

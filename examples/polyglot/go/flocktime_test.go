@@ -163,7 +163,7 @@ func TestCatchingUp(t *testing.T) {
 	}
 }
 
-// Only a plausible timestamp of another node makes a clock catch up. A new clock accepts any epoch.
+// Only a plausible timestamp of another node makes a clock catch up. A new clock accepts an epoch up to 1,440.
 func TestLimitsOfCatchingUp(t *testing.T) {
 	for remote, want := range map[Timestamp]int64{
 		ahead(1440, 0): 1, ahead(1441, 0): 0, ahead(2, -dayUS): 1, ahead(2, -dayUS-1): 0, ahead(2, 500_001): 0,
@@ -176,7 +176,9 @@ func TestLimitsOfCatchingUp(t *testing.T) {
 		equal(t, remote.String(), clock.Now().Epoch, want)
 	}
 	clock, _ := manualClock()
-	for _, epoch := range []int64{5000, 5001} {
+	clock.Update(ahead(1441, 0))
+	equal(t, "the epoch after a refusal", clock.last.Epoch, 0)
+	for _, epoch := range []int64{1440, 1441} {
 		_, err := clock.Update(ahead(epoch, 0))
 		must(t, err)
 	}

@@ -282,14 +282,14 @@ export class Clock {
     return this.#last;
   }
 
-  #gate() {
-    if (compareStates(this.#last, START) === 0) return "open";
+  #gate(remote) {
+    if (compareStates(this.#last, START) === 0 && remote.epoch <= MAX_EPOCHS_TO_CATCH_UP) return "open";
     return this.#time.monotonicMs() < this.#shutUntilMs ? "shut" : "step";
   }
 
   #update(remote) {
     const reading = this.#reading();
-    const gate = this.#gate();
+    const gate = this.#gate(remote);
     try {
       return this.#merge(remote, reading, gate);
     } catch (error) {

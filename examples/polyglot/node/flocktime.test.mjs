@@ -120,9 +120,10 @@ test("only a plausible timestamp of another node makes a clock catch up", () => 
   }
 });
 
-test("a new clock accepts any epoch, and that does not shut its gate", () => {
+test("a new clock accepts an epoch up to 1,440, and that does not shut its gate", () => {
   const { clock } = manualClock();
-  for (const epoch of [5000, 5001]) assert.equal(clock.update(ahead(epoch, 0)).epoch, epoch);
+  assert.throws(() => clock.update(ahead(1441, 0)), { kind: "epoch" });
+  for (const epoch of [1440, 1441]) assert.equal(clock.update(ahead(epoch, 0)).epoch, epoch);
 });
 
 test("both ways to recover return to the host's time, and a reset changes the node id", () => {

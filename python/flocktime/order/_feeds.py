@@ -272,6 +272,12 @@ class Feeds:
                 self._warn(self._warnings.went_back, index, reached, event)
                 return
 
+    def report_epochs(self) -> None:
+        """Log the changes of the clock's epoch during the latest ``release``. Wake the readers first."""
+        lines = self.merge.lead.epoch_lines
+        while lines:
+            self._warn(logger().warning, "in_order: %s", lines.pop(0))
+
     def _warn(self, warning: Callable[..., None], *arguments: object) -> None:
         started = monotonic()
         try:

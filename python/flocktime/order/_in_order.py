@@ -145,6 +145,8 @@ class Reading:
                         if self.feeds.merge.has_flagged:
                             self.feeds.report_ahead()
                             self.feeds.report_unsorted()
+                        if self.feeds.merge.lead.epoch_lines:
+                            self.feeds.report_epochs()
                         if self.feeds.buffers and self.feeds.listen(_new_wakeups, now):
                             return True
                         if released or not self.feeds.open:

@@ -134,6 +134,7 @@ class Reading:
                 _wake(self.consumers)
             self.feeds.report_ahead()
             self.feeds.report_unsorted()
+            self.feeds.report_epochs()
             if self.feeds.buffers and self.feeds.listen(_TaskWakeups, now):
                 return True
             if released or self.feeds.merge.finished:

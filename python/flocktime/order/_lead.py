@@ -3,10 +3,13 @@
 from __future__ import annotations
 
 import math
+from collections.abc import Iterator
+from contextlib import contextmanager
 from datetime import timedelta
 from typing import Final
 
 from flocktime._backend import Clock, Timestamp
+from flocktime._common.epoch_log import postponed
 from flocktime._common.errors import TimestampRefused
 
 _MICROSECOND: Final = timedelta(microseconds=1)
@@ -22,6 +25,7 @@ class Lead:
         past: A timestamp that the clock is known to have reached.
         set_back: How far the clock's source seems to have been set back, or zero.
         process_clock: The clock of this process, if the merge has a private clock on its source. It is only read.
+        epoch_lines: The log lines about changes of the clock's epoch that the merge has not logged yet.
     """
 
     def __init__(self, clock: Clock, max_lead: timedelta, now: float) -> None:
@@ -41,6 +45,9 @@ class Lead:
         self._adopted_lead = timedelta()
         self.set_back = timedelta()
         self.process_clock: Clock | None = None
+        self.epoch_lines: list[str] = []
+        #: An epoch that the clock is known to have reached.
+        self._known_epoch = zero.epoch
 
     def ahead(self, timestamp: Timestamp, now: float) -> timedelta:
         """Return how far a timestamp is ahead of the clock.
@@ -49,14 +56,30 @@ class Lead:
         the clock refuses to move.
         """
         ahead = self.offset(timestamp, now)
-        if ahead <= self.max_lead and timestamp.epoch > self._clock.epoch:
+        if ahead <= self.max_lead and timestamp.epoch > self._known_epoch and timestamp.epoch > self._epoch():
             try:
-                self._clock.update(timestamp)
+                with self._postponing_the_log():
+                    self._clock.update(timestamp)
             except TimestampRefused:
                 return timedelta.max
             self._adopted_us = timestamp.physical_us
             self._adopted_lead = ahead
         return ahead
+
+    def _epoch(self) -> int:
+        """Return the clock's epoch. Reading it can reveal a change that a flock or another process has made."""
+        with self._postponing_the_log():
+            self._known_epoch = self._clock.epoch
+        return self._known_epoch
+
+    @contextmanager
+    def _postponing_the_log(self) -> Iterator[None]:
+        """Collect the clock's log lines, because a handler that raises in the middle of a merge would lose events."""
+        token = postponed.set(self.epoch_lines)
+        try:
+            yield
+        finally:
+            postponed.reset(token)
 
     def offset(self, timestamp: Timestamp, now: float) -> timedelta:
         """Return how far a timestamp is ahead of the clock.
@@ -106,7 +129,7 @@ class Lead:
 
     def check_set_back(self, timestamp: Timestamp) -> None:
         """Set ``set_back`` if the source is more than ``max_lead`` behind this timestamp, which is not too far ahead."""
-        if (behind := self._clock.offset_of(timestamp)) > self.max_lead and timestamp.epoch == self._clock.epoch:
+        if (behind := self._clock.offset_of(timestamp)) > self.max_lead and timestamp.epoch == self._epoch():
             self.set_back = behind
 
     def is_plausible(self, timestamp: Timestamp, now: float) -> bool:

@@ -43,6 +43,10 @@ impl FlockClock for AttachedClock {
             merged => merged.map(drop),
         });
     }
+
+    fn begin_epoch(&self, earliest: Timestamp) {
+        let _the_next_round_tries_again = never_waiting(|| self.0.begin_epoch(earliest.epoch()));
+    }
 }
 
 /// The member of a flock in this process, used by ``flocktime.Flock``.

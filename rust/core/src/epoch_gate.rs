@@ -5,7 +5,7 @@
 //! minute for each step taken: after joining epoch 5, it cannot step to epoch 6 for five minutes. Joining is therefore not a
 //! faster way to reach an epoch beyond [`MAX_JOINED_EPOCH`].
 //!
-//! A clock that is still unused can be exempt from all these limits. See `may_leap` in `clock/receive.rs`.
+//! A clock that is still unused may join any epoch up to [`MAX_CATCH_UP`], and need not wait afterwards.
 
 use crate::sync::{AtomicU64, Ordering, advance};
 
@@ -20,8 +20,8 @@ pub(crate) const JOINING_NS: u64 = 60_000_000_000;
 pub(crate) const MAX_JOINED_EPOCH: u16 = 15;
 /// The largest gap, in epochs, that `Clock::catch_up` tries to close. At one epoch per minute, closing this gap takes a day.
 ///
-/// A clock that has not issued a timestamp yet may accept a very high epoch from a single header. Without this limit, all other
-/// services would follow that clock, and could run out of epochs.
+/// This is also the highest epoch that an unused clock accepts from an untrusted timestamp. Without this limit, a single
+/// timestamp could use up the epochs of that clock, and of all services that follow it.
 pub(crate) const MAX_CATCH_UP: u16 = 1_440;
 /// The maximum age of a timestamp that can trigger `Clock::catch_up`.
 ///

@@ -7,7 +7,7 @@
 //! A clock's state is the latest [`Timestamp`] that it issued or merged, with the clock's own node id. After a tick, the new
 //! state is itself the issued timestamp, so a single compare-and-swap covers both the node id and the time.
 
-use crate::epoch_gate::MAX_JOINED_EPOCH;
+use crate::epoch_gate::{MAX_CATCH_UP, MAX_JOINED_EPOCH};
 use crate::layout::{HORIZON, UNIT};
 use crate::{ClockError, EpochRefusal, Timestamp};
 
@@ -60,9 +60,11 @@ impl Default for Policies {
 /// How far up a remote timestamp may raise the epoch.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum EpochGate {
-    /// Any epoch is accepted. This applies if the caller trusts the timestamp. It also applies to an unused clock in epoch 0 that
-    /// was created without a starting timestamp ([`crate::Config::last`]).
+    /// Any epoch is accepted, because the caller trusts the timestamp.
     Open,
+    /// Epochs up to 1,440 are accepted, because this clock is unused, is in epoch 0, and was created without a starting timestamp
+    /// ([`crate::Config::last`]).
+    Unused,
     /// Epochs up to 15 are accepted, because this clock has just started in epoch 0 and has issued only automatic timestamps,
     /// such as the timestamps of log lines.
     Joining,
@@ -192,7 +194,8 @@ fn pass(gate: EpochGate, remote: Timestamp) -> Result<(), ClockError> {
     let (from, wait_us) = match gate {
         EpochGate::Open => return Ok(()),
         EpochGate::Joining if proposed <= MAX_JOINED_EPOCH => return Ok(()),
-        EpochGate::Joining => (0, 0),
+        EpochGate::Unused if proposed <= MAX_CATCH_UP => return Ok(()),
+        EpochGate::Joining | EpochGate::Unused => (0, 0),
         EpochGate::Step { from, wait_us } => (from, wait_us),
     };
     let why = match (proposed - from, wait_us) {

@@ -20,6 +20,7 @@
 use portable_atomic::AtomicU128;
 
 use crate::Timestamp;
+use crate::epoch_changes::EpochCauses;
 use crate::epoch_gate::StepRecord;
 use crate::layout::{EPOCH_SHIFT, NODE_BITS, NODE_MASK};
 use crate::sync::{AtomicU64, Ordering, advance};
@@ -43,6 +44,8 @@ pub struct SharedState {
     pub(crate) steps: StepRecord,
     /// A checksum of `wanted`. A damaged request must not extend the lease, because an extension cannot be undone.
     wanted_check: AtomicU64,
+    /// What caused the latest changes of the epoch, so that every process can log it.
+    pub(crate) causes: EpochCauses,
 }
 
 impl SharedState {
@@ -62,6 +65,7 @@ impl SharedState {
         self.wanted.store(0, Ordering::Relaxed);
         self.wanted_check.store(0, Ordering::Relaxed);
         self.steps.clear();
+        self.causes.clear();
         self.word.store(seal(start), Ordering::Release);
     }
 

@@ -47,4 +47,9 @@ pub trait Host {
     }
     /// Merges the timestamp of an accepted packet into the clock. `trusted` is true if the packet was signed.
     fn merge(&self, remote: Timestamp, trusted: bool);
+    /// Begins a new epoch after a joint step back, unless the clock is already in that epoch. `earliest` is the first timestamp of
+    /// the epoch. A host overrides this method to tell the step apart from a received timestamp.
+    fn begin_epoch(&self, earliest: Timestamp) {
+        self.merge(earliest, true);
+    }
 }

@@ -8,7 +8,7 @@ use crate::counters::count;
 use crate::layout::MAX_EPOCH;
 use crate::sync::{Ordering, try_lock};
 use crate::time_source::TimeSource;
-use crate::{ClockError, EpochRefusal, Timestamp, fork, merge};
+use crate::{ClockError, EpochCause, EpochChange, EpochRefusal, Timestamp, fork, merge};
 
 impl<S: TimeSource> Clock<S> {
     /// Starts the next epoch at the source's current time. Operators use this to recover from a timestamp in the far future.
@@ -28,6 +28,8 @@ impl<S: TimeSource> Clock<S> {
             if !force {
                 return Err(refuse(EpochRefusal::NeedsForce));
             }
+            let change = EpochChange { from: epoch, to: epoch + 1, cause: EpochCause::Advance, node: state.node() };
+            self.state.causes().record(change);
             Ok(merge::tick(Timestamp::from_parts(physical, 0, state.node(), epoch + 1), physical))
         })?;
         count(&self.counters.epochs_advanced);

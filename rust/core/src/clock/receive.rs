@@ -7,7 +7,7 @@ use crate::layout::MAX_BATCH;
 use crate::merge::{self, EpochGate, OnDrift, Policies};
 use crate::shared_state::Stopped;
 use crate::time_source::TimeSource;
-use crate::{ClockError, EpochRefusal, Timestamp};
+use crate::{ClockError, EpochCause, EpochChange, EpochRefusal, Timestamp};
 
 /// Signals that the fast path, [`merge::adopt_common`], cannot handle a timestamp.
 struct Uncommon;
@@ -55,6 +55,32 @@ impl<S: TimeSource> Clock<S> {
     ) -> Result<Timestamp, ClockError> {
         let physical = self.read_physical()?;
         self.receive(&remotes[..remotes.len().min(MAX_BATCH)], physical, on_drift, trusted)
+    }
+
+    /// Begins `epoch` after a flock's joint step back. Unlike [`Clock::advance_epoch`], this is idempotent: a clock that has
+    /// already reached `epoch` stays in its epoch.
+    ///
+    /// # Errors
+    ///
+    /// As [`Clock::now`].
+    #[cold]
+    pub fn begin_epoch(&self, epoch: u16) -> Result<(), ClockError> {
+        let mut physical = self.read_physical()?;
+        let mut raised = false;
+        self.issue(&mut physical, |state, physical| {
+            raised = epoch > state.epoch();
+            if !raised {
+                return Ok(merge::tick(state, physical));
+            }
+            let change =
+                EpochChange { from: state.epoch(), to: epoch, cause: EpochCause::JointStep, node: state.node() };
+            self.state.causes().record(change);
+            Ok(merge::tick(Timestamp::from_parts(0, 0, state.node(), epoch), physical))
+        })?;
+        if raised {
+            count(&self.counters.epochs_adopted);
+        }
+        Ok(())
     }
 
     /// Moves the clock one epoch closer to `refused`, a timestamp that was refused for being several epochs ahead. Does nothing
@@ -113,13 +139,17 @@ impl<S: TimeSource> Clock<S> {
         let issued = self.issue(&mut physical, |state, physical| {
             applied.clear();
             let mut adopted = state;
+            let mut sender = state.node();
             for &remote in remotes {
                 let (next, policy) = merge::adopt(adopted, remote, physical, &policies, || self.gate(state, trusted))?;
+                if next.epoch() > adopted.epoch() {
+                    sender = remote.node();
+                }
                 adopted = next;
                 applied.extend(policy);
             }
             raised = adopted.epoch() > state.epoch();
-            if raised && !self.may_leap(state, trusted) {
+            if raised && !trusted && !self.is_unused(state) {
                 let taken = self.state.steps().take(state.epoch(), adopted.epoch(), self.source.monotonic_ns());
                 taken.map_err(|wait_us| ClockError::Epoch {
                     remote: remotes.iter().copied().max(),
@@ -127,6 +157,15 @@ impl<S: TimeSource> Clock<S> {
                     proposed: adopted.epoch().into(),
                     why: EpochRefusal::TooSoon { wait_us },
                 })?;
+            }
+            if raised {
+                let cause = EpochCause::Timestamp;
+                self.state.causes().record(EpochChange {
+                    from: state.epoch(),
+                    to: adopted.epoch(),
+                    cause,
+                    node: sender,
+                });
             }
             Ok(merge::tick(adopted, physical))
         });
@@ -141,15 +180,17 @@ impl<S: TimeSource> Clock<S> {
         Ok(issued)
     }
 
-    /// Returns whether the clock may skip to an arbitrarily high epoch. It may always do so for a trusted timestamp. Otherwise,
-    /// the clock must be unused, in epoch 0, and configured without `last`.
-    fn may_leap(&self, state: Timestamp, trusted: bool) -> bool {
-        trusted || self.loaded.is_none() && state.without_node() == 0
+    /// Returns whether the clock has issued no timestamp, is in epoch 0, and was configured without `last`.
+    fn is_unused(&self, state: Timestamp) -> bool {
+        self.loaded.is_none() && state.without_node() == 0
     }
 
     fn gate(&self, state: Timestamp, trusted: bool) -> EpochGate {
-        if self.may_leap(state, trusted) {
+        if trusted {
             return EpochGate::Open;
+        }
+        if self.is_unused(state) {
+            return EpochGate::Unused;
         }
         if self.is_joining(state) {
             return EpochGate::Joining;

@@ -4,7 +4,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use flocktime_core::layout::{HORIZON, MAX_EPOCH};
 use flocktime_core::merge::OnDrift;
-use flocktime_core::{Clock, ClockError, Config, EpochRefusal, ManualSource, SourceFailed, TimeSource, Timestamp};
+use flocktime_core::{
+    Clock, ClockError, Config, EpochCause, EpochRefusal, ManualSource, SourceFailed, TimeSource, Timestamp,
+};
 use proptest::prelude::*;
 
 static NODES: AtomicU64 = AtomicU64::new(1);
@@ -118,11 +120,36 @@ fn only_a_step_starts_the_minute() {
     assert_eq!((clock.epoch(), clock.stats().epochs_adopted, clock.stats().refused_epoch), (900, 3, 2));
 }
 
-/// A new clock joins in any epoch; a clock that loaded a timestamp does not.
+/// Each change of the epoch is reported once and in order. Changes whose records were overwritten are combined.
 #[test]
-fn a_new_clock_joins_in_any_epoch() {
+fn changes_of_the_epoch_are_reported_once() {
+    let (_, clock) = clock(1_000);
+    let taken = || -> Vec<_> {
+        let changes = std::iter::from_fn(|| clock.take_epoch_change());
+        changes.map(|change| (change.from, change.to, change.cause, change.node)).collect()
+    };
+    let (own, sender) = (clock.node(), remote(0, 0).node());
+    clock.update(remote(1_000, 2), None, false).unwrap();
+    clock.advance_epoch("drill", true).unwrap();
+    clock.begin_epoch(4).unwrap();
+    clock.begin_epoch(4).unwrap();
+    assert!(clock.has_epoch_change(4));
+    let expected =
+        [(0, 2, EpochCause::Timestamp, sender), (2, 3, EpochCause::Advance, own), (3, 4, EpochCause::JointStep, own)];
+    assert_eq!(taken(), expected);
+    assert!(!clock.has_epoch_change(4) && taken().is_empty());
+    for _ in 0..6 {
+        clock.advance_epoch("drill", true).unwrap();
+    }
+    assert_eq!(taken()[..2], [(4, 6, EpochCause::Unknown, 0), (6, 7, EpochCause::Advance, own)]);
+}
+
+/// A new clock joins an epoch up to 1,440; a clock that loaded a timestamp does not.
+#[test]
+fn a_new_clock_joins_a_later_epoch() {
     let (source, newcomer) = clock(1_000);
-    assert_eq!(newcomer.update(remote(1_000, 77), None, false).unwrap().epoch(), 77);
+    assert!(matches!(newcomer.update(remote(1_000, 1_441), None, false), Err(ClockError::Epoch { .. })));
+    assert_eq!(newcomer.update(remote(1_000, 1_440), None, false).unwrap().epoch(), 1_440);
     let loaded = Clock::new(source, Config { last: Some(remote(0, 0)), ..Config::new(next_node) });
     assert!(matches!(loaded.update(remote(1_000, 77), None, false), Err(ClockError::Epoch { .. })));
 }

@@ -84,6 +84,6 @@ fn begin_after(epoch: u16, own_node: u64, host: &impl Host) {
     if let Some(next) = epoch.checked_add(1)
         && let Ok(earliest) = Timestamp::new(0, 0, own_node ^ 1, next)
     {
-        host.merge(earliest, true);
+        host.begin_epoch(earliest);
     }
 }

@@ -21,6 +21,10 @@ pub trait FlockClock: Send + Sync {
     /// Merges the timestamp of a received packet. `trusted`: the packet was signed, so its epoch is valid. The clock counts
     /// refusals.
     fn merge(&self, remote: Timestamp, trusted: bool);
+    /// Begins the epoch of `earliest` after a joint step back, unless the clock is already in that epoch.
+    fn begin_epoch(&self, earliest: Timestamp) {
+        self.merge(earliest, true);
+    }
 }
 
 /// What a [`Member`](super::Member) is started with. `flocktime.Flock` checks all values.

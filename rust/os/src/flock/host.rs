@@ -66,6 +66,12 @@ impl Host for MemberHost {
             clock.merge(remote, trusted);
         }
     }
+
+    fn begin_epoch(&self, earliest: Timestamp) {
+        if let Some(clock) = &self.clock {
+            clock.begin_epoch(earliest);
+        }
+    }
 }
 
 /// How long this machine has been suspended since it started, nanoseconds.
