@@ -19,16 +19,7 @@ from tests.interpreters import environment
 from tests.repository import ROOT
 from tests.servers import PATIENCE_S, served
 from tests.waiting import until
-
-NODE = shutil.which("node")
-
-
-def has_node() -> bool:
-    """Whether there is Node 26 or newer."""
-    if NODE is None:
-        return False
-    version = subprocess.run([NODE, "--version"], capture_output=True, text=True, check=True).stdout
-    return int(version.removeprefix("v").partition(".")[0]) >= 26
+from tests.web.node import NODE, has_node
 
 
 def service() -> Any:

@@ -7,19 +7,22 @@ import json
 import shutil
 import subprocess
 import sys
+import threading
+from concurrent.futures import ThreadPoolExecutor
 from importlib.resources import files
 from importlib.util import module_from_spec, spec_from_file_location
 from pathlib import Path
 
 import httpx
 import pytest
-from sqlalchemy import select
+from sqlalchemy import select, text
 from sqlalchemy.orm import Session
 
 import flocktime
 from tests.reach import sometimes
 from tests.repository import ROOT
-from tests.web.test_javascript import NODE, has_node
+from tests.waiting import until
+from tests.web.node import NODE, has_node
 
 EXAMPLE = ROOT / "examples/offline"
 #: A few histories reach these outcomes. A campaign must also reach the rare outcomes, such as copied storage.
@@ -47,13 +50,13 @@ class Server:
 
     def start(self, order):
         self.clock = flocktime.Clock(source=lambda: (self.now_us + order["skewUs"]) * 1000, epoch=order["epoch"])
-        namespace = {"__name__": "server"}
-        exec(self.code, namespace)
-        namespace["PAGE_SIZE"] = 2
-        namespace["SESSIONS"]["secret"] = order["user"]
+        self.namespace = {"__name__": "server"}
+        exec(self.code, self.namespace)
+        self.namespace["PAGE_SIZE"] = 2
+        self.namespace["SESSIONS"]["secret"] = order["user"]
         with Session(self.tables.engine) as db, db.begin():
             db.merge(self.tables.User(name=order["user"]))
-        self.transport = httpx.ASGITransport(namespace["app"], client=("203.0.113.9", 1))
+        self.transport = httpx.ASGITransport(self.namespace["app"], client=("203.0.113.9", 1))
 
     async def post(self, order):
         headers = order["headers"] | {"cookie": "session=secret"}
@@ -97,20 +100,67 @@ def server(request, tmp_path, monkeypatch):
     tables.engine.dispose()
 
 
-def test_histories(server, tmp_path, seed, campaign):
-    """All clients converge, no edit loses to an edit that it has seen, a retry changes nothing, no future timestamp is stored,
-    the server's epoch stays, and a rejected edit is reported and blocks nothing.
-    """
+@pytest.fixture
+def client_folder(tmp_path):
+    """A folder with the example's client. Its uploads have four edits."""
     store = (EXAMPLE / "store.js").read_text()
     assert "BATCH_SIZE = 25" in store
     (tmp_path / "store.js").write_text(store.replace("BATCH_SIZE = 25", "BATCH_SIZE = 4"))
     (tmp_path / "flocktime.js").write_bytes((files("flocktime.web") / "flocktime.js").read_bytes())
     (tmp_path / "package.json").write_text('{"type": "module"}')
-    shutil.copy(Path(__file__).with_name("histories.js"), tmp_path)
+    return tmp_path
+
+
+def test_histories(server, client_folder, seed, campaign):
+    """All clients converge, no edit loses to an edit that it has seen, a retry changes nothing, no future timestamp is stored,
+    the server's epoch stays, and a rejected edit is reported and blocks nothing.
+    """
+    shutil.copy(Path(__file__).with_name("histories.js"), client_folder)
     command = [NODE, "histories.js", str(seed), "200" if campaign else "3"]
-    with subprocess.Popen(command, cwd=tmp_path, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as node:
+    with subprocess.Popen(command, cwd=client_folder, stdin=subprocess.PIPE, stdout=subprocess.PIPE, text=True) as node:
         result = asyncio.run(server.serve(node))
     print(result["counts"])
     assert result["violations"] == {}, "each broken promise is shown with the first seed that breaks it"
     for outcome in result["counts"] if campaign else COMMON_OUTCOMES:
         sometimes(result["counts"].get(outcome), outcome)
+
+
+def test_stale_response(client_folder):
+    """A response that another sync has overtaken does not bring an older value back."""
+    script = shutil.copy(Path(__file__).with_name("stale_response.js"), client_folder)
+    assert subprocess.check_output([NODE, script], text=True) == "new\n"
+
+
+@pytest.mark.parametrize("server", ["postgresql"], indirect=True)
+def test_slow_transaction(server):
+    """If one device syncs during another device's transaction, neither device misses an edit."""
+    server.start({"user": "ann", "skewUs": 0, "epoch": 0})
+    sync = server.namespace["sync"]
+    store = server.namespace["store"]
+    has_stored = threading.Event()
+    may_commit = threading.Event()
+
+    def store_slowly(db, user, edit):
+        store(db, user, edit)
+        if edit.key == "slow":
+            has_stored.set()
+            until(may_commit.is_set)
+
+    def upload(key):
+        at = str(flocktime.Timestamp(0, node=7))
+        return sync([{"key": key, "value": "text", "at": at, "series": at}], 0, "ann")["cells"]
+
+    def is_waiting_for_lock():
+        with server.tables.engine.connect() as connection:
+            return connection.scalar(text("SELECT count(*) FROM pg_locks WHERE NOT granted")) > 0
+
+    server.namespace["store"] = store_slowly
+    with ThreadPoolExecutor() as pool:
+        slow = pool.submit(upload, "slow")
+        until(has_stored.is_set)
+        fast = pool.submit(upload, "fast")
+        until(lambda: fast.done() or is_waiting_for_lock())
+        may_commit.set()
+    for cells in (slow.result(), fast.result()):
+        later = sync([], cells[-1]["position"], "ann")["cells"]
+        assert [cell["key"] for cell in cells + later] == ["slow", "fast"]
