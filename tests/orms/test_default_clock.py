@@ -13,7 +13,7 @@ from django.db import models
 from django.db.migrations.state import ModelState
 from django.http import HttpResponse
 from django.test import RequestFactory, override_settings
-from sqlalchemy.orm import mapped_column
+from sqlalchemy.orm import DeclarativeBase, Mapped, MappedAsDataclass, mapped_column
 from sqlmodel import Field, SQLModel
 
 from flocktime import Clock, Timestamp
@@ -130,6 +130,35 @@ def test_sqlmodel_rows_sort_after_their_request(new_session) -> None:
         session.add(visit := Visit())
         session.commit()
         return [visit.at]
+
+    check_order(write)
+
+
+def test_a_dataclass_needs_insert_default(new_session) -> None:
+    """A dataclass uses ``default`` as the attribute's value. The error names ``insert_default``, which works."""
+
+    class Base(MappedAsDataclass, DeclarativeBase):
+        pass
+
+    class Wrong(Base):
+        __tablename__ = "wrong"
+        id: Mapped[int] = mapped_column(primary_key=True)
+        at: Mapped[Timestamp] = mapped_column(TimestampType, default=NowAfter())
+
+    class Right(Base):
+        __tablename__ = "visits"
+        at: Mapped[Timestamp] = mapped_column(TimestampType, primary_key=True, init=False, insert_default=NowAfter())
+
+    session = new_session(Base)
+    session.add(Wrong(id=1))
+    with pytest.raises(sa.exc.CompileError, match="insert_default"):
+        session.commit()
+    session.rollback()
+
+    def write():
+        session.add(row := Right())
+        session.commit()
+        return [row.at]
 
     check_order(write)
 

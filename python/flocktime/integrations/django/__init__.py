@@ -56,7 +56,8 @@ class TimestampField(BinaryField):
         auto_now: Whether every ``save()`` sets the field to a timestamp that is greater than the stored value, even with
             ``update_fields``. ``True`` uses the clock of ``instrument`` or of your middleware. To use another clock, pass that
             clock or its flock. For ``QuerySet.update``, use ``NowAfter``.
-        auto_now_add: Whether inserting a row sets the field to a new timestamp. It accepts the same values as ``auto_now``.
+        auto_now_add: Whether inserting a row sets the field to a new timestamp, which replaces any value that you have set.
+            It accepts the same values as ``auto_now``.
 
     Raises:
         TypeError: ``auto_now`` or ``auto_now_add`` is not a ``bool``, a ``Clock`` or a ``Flock``.
