@@ -292,3 +292,10 @@ assert write() > request
 def test_instrument_can_follow_the_models_and_their_first_write() -> None:
     """It neither raises nor warns, and a forked worker uses its clock too."""
     assert run(PROGRAM) == ""
+
+
+def test_a_management_command_uses_the_configured_clock() -> None:
+    """Without a middleware, a row is still in the epoch of Django's ``FLOCKTIME_CLOCK``."""
+    with override_settings(FLOCKTIME_CLOCK=Clock(epoch=3)):
+        field = django.TimestampField(auto_now_add=True)
+        assert field.get_pk_value_on_save(None).epoch == 3

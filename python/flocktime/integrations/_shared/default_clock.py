@@ -7,6 +7,7 @@ A row must sort after the request that writes it, so its timestamp comes from a 
 from __future__ import annotations
 
 import weakref
+from collections.abc import Callable
 from functools import partial
 
 from flocktime import Clock, Timestamp
@@ -14,6 +15,8 @@ from flocktime._process_clock import get_process_clock
 
 #: The registered clocks by their ``id``. ``in`` would be slow with a ``WeakValueDictionary``.
 receivers: dict[int, weakref.ref[Clock]] = {}
+#: Functions that return the clock in a framework's settings, for processes that load no middleware.
+configured: list[Callable[[], Clock | None]] = []
 #: The clock of the latest set-up. No other test clock is preferred to a real clock, since it may belong to an earlier test.
 _latest: weakref.ref[Clock] | None = None
 #: Keeps the process clock alive while no clock is registered. With a new clock for each write, rows could go backwards.
@@ -42,12 +45,19 @@ def default_clock() -> Clock:
         return latest
     clocks = [clock for reference in receivers.copy().values() if (clock := reference()) is not None]
     if not clocks:
-        clock = get_process_clock()
+        clock = _configured_clock() or get_process_clock()
         _kept = clock
         return clock
     # Any of the clocks may have received the request. The clock that is furthest ahead is past it in every case.
     real_clocks = [clock for clock in clocks if not _is_test_clock(clock)]
     return max(real_clocks or clocks, key=lambda clock: clock.last or Timestamp.MIN)
+
+
+def _configured_clock() -> Clock | None:
+    for find in configured:
+        if clock := find():
+            return clock
+    return None
 
 
 def _is_test_clock(clock: Clock) -> bool:

@@ -129,7 +129,7 @@ def _look_up(host: str, lookup: _Lookup) -> None:
 
 
 def _remember(host: str, answer: _Answer) -> None:
-    """Store an answer. If there are too many, forget the oldest answers, and those about services last."""
+    """Store an answer. If there are too many, forget the oldest answers, but prefer to keep services."""
     _answers[host] = answer
     answers = _answers.copy()
     if len(answers) > _MAX_ANSWERS:

@@ -18,7 +18,7 @@ from flocktime import LeaseExpired, NotReady
 from flocktime._process.callers import forwarded_in_environ
 from flocktime.integrations._shared import unconnected
 from flocktime.integrations._shared.carriers import clock_and_flock
-from flocktime.integrations._shared.default_clock import register_receiver
+from flocktime.integrations._shared.default_clock import configured, register_receiver
 from flocktime.integrations._shared.receiving import receive
 from flocktime.integrations._shared.sending import inject_http
 from flocktime.integrations._shared.servers import (
@@ -123,3 +123,14 @@ def _configured_clock() -> Clock | Flock:
             f"such as 'shop.clocks.clock' ({error})"
         ) from error
     return clock  # type: ignore[no-any-return]
+
+
+def _clock_for_columns() -> Clock | None:
+    """Return the clock of ``FLOCKTIME_CLOCK``, if that is set. A management command writes rows, but loads no middleware."""
+    if not conf.settings.configured or not hasattr(conf.settings, "FLOCKTIME_CLOCK"):
+        return None
+    clock, _ = clock_and_flock(_configured_clock())
+    return clock
+
+
+configured.append(_clock_for_columns)
