@@ -13,7 +13,6 @@ from tables import Cell, Receipt, User, engine
 
 import flocktime
 from flocktime import Timestamp
-from flocktime.integrations.asgi import FlocktimeMiddleware
 
 PAGE_SIZE = 100
 SESSIONS = {"ann-secret": "ann"}  # replace this with your own login
@@ -30,7 +29,6 @@ def current_user(session: Annotated[str, Cookie()] = "") -> str:
 
 clock = flocktime.instrument()
 app = FastAPI()
-app.add_middleware(FlocktimeMiddleware, clock=clock)  # tells clients the time
 
 
 class Edit(BaseModel):
@@ -58,6 +56,7 @@ def sync(
     edits: Annotated[list[Any], Body(max_length=100)],
     since: Annotated[int, Body(ge=0, le=2**53)],
     name: Annotated[str, Depends(current_user)],
+    response: Response,
 ) -> dict[str, Any]:
     errors = {}
     with Session(engine) as db, db.begin():
@@ -70,6 +69,7 @@ def sync(
                 errors[index] = error.errors()[0]["msg"]
         changes = select(Cell.key, Cell.value, Cell.at, Cell.position).where(Cell.user == name, Cell.position > since)
         cells = db.execute(changes.order_by(Cell.position).limit(PAGE_SIZE)).all()
+    response.headers["flocktime"] = clock.now().to_hex()  # tells the client the time
     return {"cells": [cell._asdict() for cell in cells], "more": len(cells) == PAGE_SIZE, "errors": errors}
 
 

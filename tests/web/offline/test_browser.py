@@ -7,8 +7,10 @@ import subprocess
 import sys
 from datetime import UTC, datetime, timedelta
 
+import httpx
 import pytest
 
+from flocktime import Clock, Timestamp
 from tests.interpreters import environment
 from tests.repository import ROOT
 from tests.waiting import LIMIT_S, until
@@ -62,6 +64,14 @@ def new_tab(device, url):
 
 def wait_for_title(tab, title):
     tab.wait_for_function("(title) => document.querySelector('input').value === title", arg=title, polling=50)
+
+
+@pytest.mark.parametrize("address", ["10.0.0.9", "8.8.8.8"])
+def test_a_header_does_not_move_the_epoch(url, address):
+    """A client learns the server's time, and cannot raise the server's epoch, even from a private network."""
+    headers = {"cookie": "session=ann-secret", "x-forwarded-for": address, "flocktime": Clock(epoch=1).now().to_hex()}
+    response = httpx.post(f"{url}/sync", json={"edits": [], "since": 0}, headers=headers, timeout=LIMIT_S)
+    assert Timestamp.from_hex(response.headers["flocktime"]).epoch == 0
 
 
 def test_two_offline_tabs_lose_no_edit(devices, url):

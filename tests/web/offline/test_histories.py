@@ -15,10 +15,12 @@ from pathlib import Path
 
 import httpx
 import pytest
+from fastapi import Response
 from sqlalchemy import select, text
 from sqlalchemy.orm import Session
 
 import flocktime
+from flocktime.integrations.asgi import FlocktimeMiddleware
 from tests.reach import sometimes
 from tests.repository import ROOT
 from tests.waiting import until
@@ -56,7 +58,9 @@ class Server:
         self.namespace["SESSIONS"]["secret"] = order["user"]
         with Session(self.tables.engine) as db, db.begin():
             db.merge(self.tables.User(name=order["user"]))
-        self.transport = httpx.ASGITransport(self.namespace["app"], client=("203.0.113.9", 1))
+        # instrument() adds this middleware. It trusts a private address most, so the clients have such an address.
+        app = FlocktimeMiddleware(self.namespace["app"], self.clock, private_only=True)
+        self.transport = httpx.ASGITransport(app, client=("10.0.0.9", 1))
 
     async def post(self, order):
         headers = order["headers"] | {"cookie": "session=secret"}
@@ -148,7 +152,7 @@ def test_slow_transaction(server):
 
     def upload(key):
         at = str(flocktime.Timestamp(0, node=7))
-        return sync([{"key": key, "value": "text", "at": at, "series": at}], 0, "ann")["cells"]
+        return sync([{"key": key, "value": "text", "at": at, "series": at}], 0, "ann", Response())["cells"]
 
     def is_waiting_for_lock():
         with server.tables.engine.connect() as connection:
@@ -162,5 +166,5 @@ def test_slow_transaction(server):
         until(lambda: fast.done() or is_waiting_for_lock())
         may_commit.set()
     for cells in (slow.result(), fast.result()):
-        later = sync([], cells[-1]["position"], "ann")["cells"]
+        later = sync([], cells[-1]["position"], "ann", Response())["cells"]
         assert [cell["key"] for cell in cells + later] == ["slow", "fast"]
