@@ -37,7 +37,7 @@ def test_an_event_keeps_its_id(add, identity):
     """The id is the hash that ``docs/development/progress-format.md`` specifies."""
     kept = Kept(3)
     add(kept)
-    [[row]], _ = kept.inserts("results", "token")
+    [row], _ = kept.rows("results", "token")
     assert row["id"] == hashlib.sha256(identity.encode()).hexdigest()[:32]
 
 

@@ -49,9 +49,9 @@ CREATE: Final = (
     "PRIMARY KEY (table_name, id), UNIQUE (table_name, batch, number))"
 )
 _COLUMNS: Final = "table_name, id, partition, position, reason, record, windows, error, stored_at, batch, number, size"
-INSERT: Final = f"""INSERT INTO flocktime_asides ({_COLUMNS})
+INSERT: Final = sql.Private(f"""INSERT INTO flocktime_asides ({_COLUMNS})
     VALUES (:name, :id, :partition, :position, :reason, :record, :windows, :error, CURRENT_TIMESTAMP, :batch, :number, :size)
-    ON CONFLICT (table_name, id) DO NOTHING"""
+    ON CONFLICT (table_name, id) DO NOTHING""")
 DELETE_PIECE: Final = """DELETE FROM flocktime_asides
     WHERE table_name = :name AND batch = :batch AND number >= :first AND number < :after AND handled_at IS NULL"""
 SELECT_ONE: Final = "SELECT 1 FROM flocktime_asides WHERE table_name = :name AND id = :id"
@@ -146,20 +146,14 @@ class Kept:
                 self._add_window(aside._replace(windows=((pane.start, pane.end),)), f"key {described(pane.key)}: ")
         self.failures.clear()
 
-    def inserts(self, table: str, token: str) -> tuple[list[list[sql.Values]], OpenBatch]:
-        """Return the rows for each ``INSERT``, and the open batch that includes them. ``token`` is the commit's token."""
+    def rows(self, table: str, token: str) -> tuple[list[sql.Values], OpenBatch]:
+        """Return the rows for ``INSERT``, and the open batch that includes them. ``token`` is the commit's token."""
         batch = self.batch or OpenBatch(f"{token}-{self._partition}")
-        pieces: list[list[sql.Values]] = []
-        room = 0
-        for number, row in enumerate(self._rows, batch.size):
-            if room <= 0:
-                pieces.append([])
-                room = _STATEMENT_BYTES
-            pieces[-1].append({**row, "name": table, "batch": batch.name, "number": number})
-            room -= row["size"]
+        numbered = enumerate(self._rows, batch.size)
+        rows = [{**row, "name": table, "batch": batch.name, "number": number} for number, row in numbered]
         if positions := [row["position"] for row in self._rows if row["position"] is not None]:
             batch = batch._replace(first=batch.first or positions[0], last=positions[-1])
-        return pieces, batch._replace(size=batch.size + len(self._rows))
+        return rows, batch._replace(size=batch.size + len(self._rows))
 
     def last_id(self) -> str:
         """Return the id of the aside that was added last."""
@@ -198,6 +192,19 @@ def _windows_json(aside: Aside) -> str | None:
     if not aside.windows:
         return None
     return json.dumps([[time_text(start), time_text(end)] for start, end in aside.windows])
+
+
+def pieces(rows: list[sql.Values]) -> list[list[sql.Values]]:
+    """Return the rows for each ``INSERT``. Partitions share these statements, because each statement costs a round trip."""
+    found: list[list[sql.Values]] = []
+    room = 0
+    for row in rows:
+        if room <= 0:
+            found.append([])
+            room = _STATEMENT_BYTES
+        found[-1].append(row)
+        room -= row["size"]
+    return found
 
 
 def deletions(table: str, batch: OpenBatch) -> Iterator[tuple[sql.Statement, OpenBatch | None]]:
