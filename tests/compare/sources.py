@@ -61,7 +61,7 @@ class Redis:
     def get_connection_kwargs(self):
         return {"socket_timeout": 5}
 
-    def execute_command(self, _eval, script, _two, _stream, key, _me, _serial, _group, _lease, *arguments, **_):
+    def execute_command(self, _eval, script, _two, _stream, key, _me, _serial, _group, _lease, _table, *arguments, **_):
         self._history.raise_if_killed()
         fields = self._hashes.setdefault(key, {})
         if script == _scripts.LOAD:

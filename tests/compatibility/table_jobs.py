@@ -32,7 +32,7 @@ WRITTEN = "on_redis", "on_kafka", "own", "batch"
 #: The tables of ``follow_both``.
 FOLLOWED = "on_redis", "on_kafka", "flocktime_progress", "flocktime_checkpoints", "flocktime_asides"
 #: The JSON keys that were added since the latest recording. The previous release ignores them.
-ADDED_KEYS = ()
+ADDED_KEYS = ("identity",)
 
 
 def drop(database, tables):

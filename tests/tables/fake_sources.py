@@ -51,7 +51,7 @@ class Redis:
         self.stop.clear()
         self.has_backlog = True
 
-    def execute_command(self, _eval, script, _two, _stream, _key, me, _serial, _group, _lease, *arguments, **_):
+    def execute_command(self, _eval, script, _two, _stream, _key, me, _serial, _group, _lease, _table, *arguments, **_):
         if self.future or self.has_backlog:
             self.before_call(self)
         if script == _scripts.CLAIM:

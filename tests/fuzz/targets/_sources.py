@@ -53,7 +53,7 @@ class Redis:
 
     def execute_command(self, *command, **_):
         script = command[1]
-        arguments = command[9:]  # The keys and the identity of the collector precede the script's own arguments.
+        arguments = command[10:]  # The keys and the identity of the collector precede the script's own arguments.
         if script == _scripts.LOAD:
             return [self.stored.get(name) for name in arguments]
         if script == _scripts.CONTAINS:

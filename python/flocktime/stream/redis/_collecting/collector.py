@@ -141,6 +141,7 @@ class Collector:
             logger("flocktime.stream").info("%s: another collector holds the lease, standing by", self._lease.key)
             while not (yield from self._lease.claim()):
                 yield from self._checkpoints.watch()
+                yield from self._sink.stand_by(self._engine)
                 yield from self._lease.pause()
         self._engine, self._reached = yield from self._sink.resume(self._engine)
         self._refuse_if_followed()

@@ -39,6 +39,7 @@ from flocktime.stream.redis._collecting.checkpoints import (
 from flocktime.stream.redis._collecting.choice import Choice, Facts, choose
 from flocktime.stream.redis._collecting.database_states import ACCEPTED, database_offer, forget_loss, position_in_stream
 from flocktime.stream.redis._collecting.lease import Lease
+from flocktime.stream.redis._collecting.other_table import OtherTableCheck, identify, table_field
 from flocktime.stream.redis._collecting.renewal import Renewal
 from flocktime.stream.redis._collecting.scan_gaps import check_losses
 from flocktime.stream.redis._collecting.sink import EntryOf
@@ -80,6 +81,10 @@ class TableSink:
         self._search_at = 0.0
         self._overwrites: Overwrites | None = None
         self._has_caught_up = False
+        self._other_table = OtherTableCheck(lease, store)
+
+    def stand_by(self, engine: Engine) -> Steps[None]:
+        yield from self._other_table.look(has_numbers=engine.unit is not None)
 
     def resume(self, _abandoned: Engine) -> Steps[tuple[Engine, StreamPosition]]:
         self._overwrites = None
@@ -95,6 +100,7 @@ class TableSink:
             yield from self._lease.run_as_owner(scripts.RENEW)
             facts = yield from self._facts(stored)
             self._progress.details.describe(Outline.of(f"redis:{self._lease.stream}", self._engine.query.windowed))
+            identify(self._progress)
             choice = choose(facts)
             # Check before ``_apply`` replaces the database's checkpoint, which may be the last copy of a scan's states.
             yield from self._check_losses(choice, facts)
@@ -263,6 +269,7 @@ class TableSink:
             self._overwrites.prepare_commit(windows.outcomes, expired_until, has_caught_up=self._has_caught_up)
         with Renewal(self._lease) as renewal:
             self._transactions.commit({self._progress: checkpoint}, on_slow=renewal.start)
+        self._lease.table = table_field(self._progress)
         # Lengthen the lease if this commit was slow. The duration is capped, so that a commit that has waited through a
         # database outage does not cause a very long lease.
         self._lease.outlast(min(monotonic() - began, LEASE_S))

@@ -57,6 +57,7 @@ class Lease:
         stop: The user's flag that ends the collector, even during an outage.
         is_leaving: Whether the collector is shutting down. Failed calls are then not retried.
         process: The id of the process that has made the latest call.
+        table: The text that each renewal stores in the field ``table``, unless it is empty. See ``other_table.py``.
     """
 
     def __init__(self, client: Client, stream: str, name: str) -> None:
@@ -70,6 +71,7 @@ class Lease:
         self.stop: Flag | None = None
         self.is_leaving = False
         self.process = os.getpid()
+        self.table = ""
         self._token = os.urandom(12).hex()
         #: The sequence number of the next call of ``claim`` or ``run_as_owner``. Redis stores the number of the owner's
         #: previous call, so a mismatch reveals that Redis has lost writes. This attribute is 0 until Redis has replied for the
@@ -209,5 +211,5 @@ class Lease:
     def _evaluate(self, script: str, *arguments: bytes | str | int) -> object:
         self.process = os.getpid()
         owner = f"{self._token}-{self.process}"  # A forked child must not use its parent's lease.
-        identity = owner, self._serial, self.group, round(1000 * self.length_s)
+        identity = owner, self._serial, self.group, round(1000 * self.length_s), self.table
         return evaluate(self._client, script, self.stream, self.key, *identity, *arguments)

@@ -29,6 +29,9 @@ class Sink(Protocol):
     #: The earliest monotonic time for the next periodic checkpoint. A sink can raise it to make checkpoints less frequent.
     save_at: float
 
+    def stand_by(self, engine: Engine, /) -> Steps[None]:
+        """Raise ``ValueError`` if this collector must not wait for the collector that holds the lease."""
+
     def resume(self, abandoned: Engine, /) -> Steps[tuple[Engine, StreamPosition]]:
         """Load the checkpoint from which the collector continues, now that it holds the lease.
 
@@ -70,6 +73,9 @@ class CallerSink:
         self._lease = lease
         self._checkpoints = checkpoints
         self._replay = Replay()
+
+    def stand_by(self, _engine: Engine) -> Steps[None]:
+        yield from ()
 
     def resume(self, abandoned: Engine) -> Steps[tuple[Engine, StreamPosition]]:
         engine, reached = yield from self._checkpoints.load()
