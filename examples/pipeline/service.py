@@ -17,7 +17,7 @@ Request = tuple[int, Timestamp | None]
 
 def serve(url: str, name: str, skew_s: float, requests: Queue[Request], next_service: Queue[Request]) -> None:
     clock = Clock(source=SkewedSource(skew_s))
-    events = Writer(redis.Redis.from_url(url, socket_timeout=5), "events", clock=clock, resend=True)
+    events = Writer(redis.Redis.from_url(url, socket_timeout=5), "events", clock=clock)
     while True:
         order, cause = requests.get()
         if cause is not None:

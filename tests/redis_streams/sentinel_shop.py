@@ -30,8 +30,8 @@ from flocktime.stream.redis import Writer
 from flocktime.testing import SkewedSource
 
 clock = Clock(source=SkewedSource(float(sys.argv[1])))
-events = Writer({CLIENT}, "events", clock=clock, resend=True)
-plain = Writer({CLIENT}, "plain", clock=clock)
+events = Writer({CLIENT}, "events", clock=clock)
+plain = Writer({CLIENT}, "plain", clock=clock, resend=False)
 for line in sys.stdin:
     event, causes = json.loads(line)
     for cause in causes:

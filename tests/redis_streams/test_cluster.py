@@ -52,7 +52,7 @@ def test_an_idle_writer_notices_a_failover(nodes, monkeypatch, caplog):
     primary, replica = nodes
     set_constants(monkeypatch.setattr, IDLE_S=0, CHECK_S=0.05, KEEP_S=3600)
     with redis.RedisCluster("127.0.0.1", primary.port, socket_timeout=10) as cluster:
-        writer = Writer(cluster, "events", clock=Clock(), resend=True)
+        writer = Writer(cluster, "events", clock=Clock())
         writer.push({"number": 0})
         writer.flush(PATIENCE_S)
         until(lambda: replica.client.dbsize() == 2)  # The keys are the stream and the writer's key.

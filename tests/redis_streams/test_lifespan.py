@@ -1,4 +1,4 @@
-"""The ASGI hooks send the buffered events at the end of a lifespan. ``test_shutdown.py`` tests that with uvicorn."""
+"""The ASGI hooks send the buffered events at the end of a lifespan. ``test_shutdown.py`` uses real servers."""
 
 from __future__ import annotations
 

@@ -99,7 +99,7 @@ def test_random_histories(client, rng, campaign, caplog, resend, is_copied):
 @pytest.mark.parametrize(
     ("resend", "keep_bytes", "survivors", "message"),
     [
-        (False, 1000, [0], "Writer(resend=True)"),
+        (False, 1000, [0], "remove resend=False"),
         (True, 1000, [0, 1, 2, 3], "which are sent again"),
         (True, 130, [0, 2, 3], "only the latest 2"),
     ],

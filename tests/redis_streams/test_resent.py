@@ -51,7 +51,7 @@ def follow(source, tmp_path):
 
 def test_a_writer_marks_only_resent_entries(client):
     """The first two fields of an entry stay as they were, so that other readers still understand it."""
-    writer = Writer(client, "events", clock=Clock(), resend=True)
+    writer = Writer(client, "events", clock=Clock())
 
     def push():
         writer.push({})
@@ -119,15 +119,15 @@ def test_a_resent_bad_event_is_kept_once(client, follow):
     assert follow(query) == ([1], [("bad", None)])
 
 
-def test_a_loop_stops_until_it_can_receive_a_resent_event(client, source):
-    """The query has no time. The event is neither counted nor passed over, and an event that the filter omits is no aside."""
+def test_a_loop_without_time_logs_a_resent_event_and_continues(client, source, caplog):
+    """The query has no time. The event is not counted, and an event that the filter omits is no aside."""
     add(client, {"order": 1}, 0)
     add(client, {"cache": "hit"}, 0, resent_in=1)
-    entry_id = add(client, {"order": 2}, 0, resent_in=1)
+    add(client, {"order": 2}, 0, resent_in=1)
     add(client, {"order": 3}, 3)
-    for _ in range(2):
-        with pytest.raises(ValueError, match=f"sent the entry {entry_id} again.*Pass aside="):
-            list(source(BY_ARRIVAL))
+    assert [pane.value["orders"] for pane in source(BY_ARRIVAL)] == [[1]]
+    assert "resent record (1 so far): a writer has sent the event again after Redis lost it" in caplog.text
+    client.delete(*client.keys("flocktime:checkpoint:*"))
     asides = []
     assert [pane.value["orders"] for pane in source(BY_ARRIVAL, aside=asides.append)] == [[1]]
     assert [(aside.reason, aside.record["order"]) for aside in asides] == [("resent", 2)]

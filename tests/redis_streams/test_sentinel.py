@@ -37,7 +37,7 @@ def check_failovers(folder, rng, failovers, collector):
 
 @pytest.mark.parametrize("collector", [FOLLOW, WRITE], ids=["follow", "write"])
 def test_planned_failovers_leave_the_right_rows(tmp_path_factory, rng, campaign, collector):
-    """With ``resend``, the guide's table is exact. A writer without it logs exactly how many events are lost."""
+    """The guide's table is exact. A writer with ``resend=False`` logs exactly how many events are lost."""
     shops, failovers = (5, 4) if campaign else (1, 1)
     with ThreadPoolExecutor(shops) as pool:
         folders = [tmp_path_factory.mktemp("shop") for _ in range(shops)]

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import signal
 import socket
 import subprocess
 from urllib.request import urlopen
@@ -81,6 +82,7 @@ app = django.core.asgi.get_asgi_application()
 """
 
 HOOKS = {
+    "no hook": "",
     "instrument": "import flocktime; flocktime.instrument()",
     "middleware": "from flocktime.integrations.asgi import FlocktimeMiddleware; app = FlocktimeMiddleware(app, Clock())",
 }
@@ -145,14 +147,38 @@ if __name__ == "__main__":
 """
 
 POOL = """
+import concurrent.futures, multiprocessing, sys
+
+if __name__ == "__main__":
+    with multiprocessing.get_context(sys.argv[1]).Pool(1) as pool:
+        pool.map(work, ["first", "second"])
+    with concurrent.futures.ProcessPoolExecutor(1, multiprocessing.get_context("fork")) as executor:
+        executor.submit(work, "executor").result()
+"""
+
+POOL_DURING_AN_OUTAGE = """
 import multiprocessing
+from flocktime.stream.redis._writing import sender
 
-def task():
-    work("task")
-    writer.flush()
-
+sender.EXIT_S = 0.05
 with multiprocessing.get_context("fork").Pool(1) as pool:
-    pool.apply(task)
+    list(pool.imap(push_all, range(5)))
+"""
+
+#: The loop pushes to its own Redis, which accepts the events only after the collector's deadline.
+COLLECTOR = """
+import signal, sys, threading
+import flocktime.stream as fs
+from flocktime.stream import _stopping
+from flocktime.stream.redis import results
+
+_stopping.GRACE_S = _stopping.RELEASE_S = 0.05
+client.xadd("causes", {"n": 1}, id="1-0")
+for pane in results(fs.Stream().window(fs.Tumbling(1)).agg(n=fs.count()), client, "causes", name="q", retention=None):
+    work("loop", 500)
+    os.kill(os.getpid(), signal.SIGTERM)
+    if sys.argv[1] == "stuck":
+        threading.Event().wait()
 """
 
 #: The child imitates a descendant that gets the process id of an ancestor, after that ancestor has ended.
@@ -283,11 +309,30 @@ def test_multiprocessing_loses_nothing(client, python, service, method, first_pu
     assert_complete(client, "parent", "child")
 
 
-def test_a_pool_loses_nothing_with_a_flush_in_its_tasks(client, python, service):
-    """The end of its ``with`` block terminates the workers with a signal."""
+@pytest.mark.parametrize("method", ["fork", "forkserver", "spawn"])
+def test_a_pool_loses_nothing(client, python, service, method):
+    """The tasks never call ``flush``, and the end of the ``with`` block terminates the workers with a signal."""
     service(POOL)
-    assert python("service.py").wait(PATIENCE_S) == 0
-    assert_complete(client, "task")
+    assert python("service.py", method).wait(PATIENCE_S) == 0
+    assert_complete(client, "first", "second", "executor")
+
+
+def test_a_worker_of_a_pool_waits_once_for_an_outage(server, python, service):
+    """All tasks complete although Redis is down, and the worker warns once that events may be lost."""
+    service(POOL_DURING_AN_OUTAGE)
+    server.kill()
+    process = python("service.py", stderr=subprocess.PIPE)
+    _, log = process.communicate(timeout=PATIENCE_S)
+    assert process.returncode == 0
+    assert log.count("the application is stopping, so events may be lost") == 1
+
+
+@pytest.mark.parametrize("loop", ["stopping", "stuck"])
+def test_a_collector_sends_the_events_of_its_loop_after_sigterm(client, python, service, loop):
+    """The events are stored before the signal ends the process, even if the loop misses its deadline."""
+    service(COLLECTOR)
+    assert python("service.py", loop).wait(PATIENCE_S) == -signal.SIGTERM
+    assert_complete(client, "loop")
 
 
 def test_a_daemon_loses_nothing_that_its_parent_pushed(client, python, service):

@@ -30,7 +30,7 @@ def _write(trial):
 
 def _write_with_loss(trial):
     with trial.relay.armed(), trial.connect() as client:
-        writer = Writer(client, STREAM, clock=Clock(), resend=True)
+        writer = Writer(client, STREAM, clock=Clock())
         _push_singly(writer, _EVENTS[:1])
         backup = RedisBackup(trial.redis)
         _push_singly(writer, _EVENTS[1:3])

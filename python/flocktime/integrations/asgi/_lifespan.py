@@ -1,4 +1,4 @@
-"""Sends the buffered events of each Redis ``Writer`` at the end of a lifespan, because uvicorn skips ``atexit`` after SIGTERM."""
+"""Sends the buffered events of each Redis ``Writer`` at the end of a lifespan, after which AWS Lambda can freeze the process."""
 
 from __future__ import annotations
 
@@ -6,7 +6,7 @@ import sys
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Final
 
-from flocktime._process.lifespan import at_end
+from flocktime._process.shutdown import at_end
 
 if TYPE_CHECKING:
     from flocktime.integrations.asgi import App, Message, Receive, Scope, Send

@@ -89,13 +89,3 @@ def relabel_late(outcomes: deque[Pane | Aside], origins: Origins, is_doubtful: C
             if entry is not None and is_doubtful(entry):
                 outcome = outcome._replace(reason="resent")
         outcomes.append(outcome)
-
-
-def refuse_if_withheld(aside: Aside, entry: Entry) -> None:
-    """Raise ``ValueError`` for a withheld event. Unlike a late event, it is not rejected by a setting that the user chose."""
-    if aside.reason == "resent" and aside.position is None:
-        raise ValueError(
-            f"a writer has sent the entry {entry[0]} again after Redis lost it, and a query without time could count its event "
-            "twice. Pass aside= to receive such events, or store the results with Table.follow. "
-            "To count them in their original windows, use Stream(time='flocktime', max_delay=...) with lateness and a new name"
-        )

@@ -14,7 +14,6 @@ from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._collecting.checkpoints import NOT_FOLLOWED, Checkpoints, StreamPosition
 from flocktime.stream.redis._collecting.lease import Lease
 from flocktime.stream.redis._collecting.replay import Replay
-from flocktime.stream.redis._collecting.resent import refuse_if_withheld
 from flocktime.stream.redis._collecting.scan_gaps import check_losses
 from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.redis._entries import Batch, Entry, is_failed_step, with_id, with_record
@@ -95,13 +94,12 @@ class CallerSink:
         return True
 
     def claim_asides(self, engine: Engine, entry_of: EntryOf) -> None:
-        """Raise for a bad or withheld record now. At its delivery, a checkpoint could already have passed its entry."""
+        """Raise for a bad record now. At its delivery, a checkpoint could already have passed its entry."""
         for outcome in engine.windows.outcomes:
             if not isinstance(outcome, Aside):
                 continue
             if entry := entry_of(outcome):
                 refuse_if_bad(with_id(with_record(outcome, entry), entry))
-                refuse_if_withheld(outcome, entry)
             elif is_failed_step(outcome):
                 try:
                     refuse_if_bad(outcome._replace(position=None))  # That position is not the id of an entry.

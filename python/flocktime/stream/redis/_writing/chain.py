@@ -1,6 +1,6 @@
 """Appends batches in order and without duplicates, even if a command is retried or the process is cloned.
 
-If Redis loses acknowledged batches, the loss is logged. Only a ``Writer`` with ``resend=True`` sends recent batches again.
+If Redis loses acknowledged batches, the loss is logged, and the recent batches are sent again unless ``resend`` is false.
 """
 
 from __future__ import annotations
@@ -115,7 +115,7 @@ class Chain:
         log = logger("flocktime.stream")
         loss = f"Redis has lost {lost} acknowledged events of {self._stream!r}"
         if not self._resend:
-            log.error("%s. %s. To send such events again, use Writer(resend=True)", loss, _REMEDY)
+            log.error("%s. %s. To send such events again, remove resend=False from the Writer", loss, _REMEDY)
         elif kept < lost:
             log.error("%s, of which only the latest %d are sent again. %s", loss, kept, _REMEDY)
         else:

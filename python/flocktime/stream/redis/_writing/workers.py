@@ -1,12 +1,13 @@
-"""Adapts the sender to Celery, RQ, uWSGI, gevent and ``multiprocessing``, which exit or fork in unusual ways."""
+"""Adapts the sender to Celery, RQ, uvicorn, uWSGI, gevent and ``multiprocessing``, which exit or fork in unusual ways."""
 
 from __future__ import annotations
 
 import _thread
 import os
+import signal
 import sys
 from collections.abc import Callable
-from functools import cache, partial
+from functools import cache, partial, wraps
 from typing import Any, NoReturn
 
 from flocktime._process.celery_exit import call_at_celery_exit
@@ -36,6 +37,49 @@ def _call_and_exit(hook: Callable[[], None], exit_now: Callable[[int], NoReturn]
         hook()
     finally:
         exit_now(status)
+
+
+@cache
+def call_before_own_sigterm(hook: Callable[[], None]) -> None:
+    """Arrange for ``hook`` to be called before the process ends itself with SIGTERM.
+
+    uvicorn does so after its shutdown, and offers no hook to an application without a lifespan. A signal handler would not help,
+    because uvicorn restores the earlier handler first.
+    """
+    raise_now = signal.raise_signal
+
+    @wraps(raise_now)
+    def raise_signal(number: int, /) -> None:
+        try:
+            if number == signal.SIGTERM and signal.getsignal(number) == signal.SIG_DFL:
+                hook()
+        finally:
+            raise_now(number)
+
+    signal.raise_signal = raise_signal
+
+
+def call_before_pool_result(hook: Callable[[], None]) -> None:
+    """In a worker of ``multiprocessing.Pool``, arrange for ``hook`` to be called before each result is sent.
+
+    Once the pool has its results, the end of its ``with`` block terminates the workers with a signal.
+    """
+    multiprocessing = sys.modules.get("multiprocessing")
+    if multiprocessing and "PoolWorker" in multiprocessing.current_process().name:
+        _call_before_pickling(hook, multiprocessing.reduction.ForkingPickler)
+
+
+@cache
+def _call_before_pickling(hook: Callable[[], None], pickler: Any) -> None:
+    # The worker's loop has already bound the ``put`` of its queue. Only the pickler is looked up for each result, and it runs
+    # before the worker takes the lock that all workers share.
+    dumps = pickler.dumps.__func__
+
+    def call_and_dump(*arguments: Any, **options: Any) -> Any:
+        hook()
+        return dumps(*arguments, **options)
+
+    pickler.dumps = classmethod(call_and_dump)
 
 
 def forks_without_hooks() -> bool:

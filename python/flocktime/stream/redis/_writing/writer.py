@@ -27,19 +27,19 @@ class Writer:
     """A producer that timestamps events, and appends each event once to a Redis stream in the background.
 
     Create it at import time, and share it between threads. Each process that pushes gets its own ``EventBuffer`` and thread, also
-    after a fork. The thread retries until Redis accepts the events. A normal exit waits up to 5 s for the thread. With
-    ``flocktime.instrument()`` or ``FlocktimeMiddleware``, the shutdown of an ASGI application waits too. Otherwise, **a process
-    that a signal ends loses its buffered events**, so call ``flush`` in the tasks of a ``multiprocessing.Pool``.
+    after a fork. The thread retries until Redis accepts the events. An orderly exit waits up to 5 s for the thread, also in
+    a web server, a task queue or a ``multiprocessing.Pool``. **A killed process loses its buffered events**, and SIGTERM kills a
+    program that does not handle it.
 
     Args:
         client: A synchronous client with a ``socket_timeout``, even if you use asyncio. A test can pass fakeredis or a mock.
         stream: The key of the stream, which any number of writers may share.
         clock: Your service's clock, such as the result of ``flocktime.instrument()``.
         capacity: The maximum number of buffered events per process, from 1 to ``2**24``.
-        resend: If Redis loses acknowledged events in a failover, the writer logs their number. With ``True``, it also sends
-            the last 60 s of them again, up to 4 MiB. A query with an event time and ``lateness`` counts them in their original
-            windows. A query that might count them twice gives them the aside reason ``"resent"`` instead. They get new ids and
-            the field ``flocktime-resent``, so another program that saw the lost entries sees them twice.
+        resend: If Redis loses acknowledged events in a failover, the writer sends the last 60 s of them again, up to 4 MiB.
+            A query with an event time and ``lateness`` counts them in their original windows. A query that might count them
+            twice gives them the aside reason ``"resent"`` instead. They get new ids and the field ``flocktime-resent``, so
+            another program that saw the lost entries sees them twice. With ``False``, the writer only logs their number.
 
     Raises:
         TypeError, ValueError: An argument has an invalid type or value.
@@ -59,7 +59,7 @@ class Writer:
         *,
         clock: Clock,
         capacity: int = 100_000,
-        resend: bool = False,
+        resend: bool = True,
     ) -> None:
         if not is_mock(client) and is_async(client):
             raise TypeError("Writer sends from its own thread: pass a synchronous redis.Redis, even if you use asyncio")
