@@ -69,11 +69,18 @@ def consumer_settings(config: dict[str, Any]) -> dict[str, Any]:
     config = dict(config)
     config.update(config.pop("default.topic.config", {}))
     defaults: dict[str, Any] = {}
-    if config.get("group.protocol") != "consumer":
+    if _has_classic_protocol(config):
         defaults["partition.assignment.strategy"] = "cooperative-sticky"
     if "topic.metadata.refresh.interval.ms" not in config:
         defaults |= _REFRESH_SETTINGS
-    return defaults | config | _OWN_SETTINGS
+    # The client applies the settings in order, and accepts aliases such as ``topic.auto.offset.reset``. So ours must come last.
+    allowed = {name: value for name, value in config.items() if name not in _OWN_SETTINGS}
+    return defaults | allowed | _OWN_SETTINGS
+
+
+def _has_classic_protocol(config: dict[str, Any]) -> bool:
+    """Read ``group.protocol`` as the client does, which ignores its case and any leading spaces."""
+    return str(config.get("group.protocol")).lstrip().lower() != "consumer"
 
 
 def _collecting_errors(settings: dict[str, Any], errors: list[KafkaError]) -> dict[str, Any]:
@@ -105,6 +112,7 @@ class Member:
         on_revoke: Receives the numbers of the partitions that this member has lost.
 
     Attributes:
+        has_classic_protocol: Whether ``group.protocol`` is ``classic``, which is the default.
         is_out_of_range: Whether the client has stopped fetching a partition, because its offset is not in the log any more.
     """
 
@@ -125,6 +133,7 @@ class Member:
         self._is_closing = False
         #: The exception that ``on_assign`` has raised, if any. ``poll`` raises it again.
         self._failure: Exception | None = None
+        self.has_classic_protocol = _has_classic_protocol(settings)
         self.is_out_of_range = False
 
     def join(self) -> None:
