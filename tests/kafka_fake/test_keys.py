@@ -147,6 +147,40 @@ def test_omitted_and_bad_records_are_no_evidence(cluster, collector):
     assert (collector.counts(), len(asides)) == ([10] * 3, 90)
 
 
+@each_window
+def test_the_sample_does_not_reach_a_filter_if_all_windows_are_whole(cluster, collector, window):
+    """A filter that drops repeated events would otherwise drop all sampled events in the run."""
+    seen = []
+
+    def is_new(event):
+        seen.append(event)
+        return seen.count(event) == 1
+
+    keyed(cluster, range(10))
+    collector.run(by_pump(window, STREAM.filter(is_new)))
+    assert len(seen) == 30
+
+
+@pytest.mark.parametrize("by", ["pump", "site", "registered"])
+def test_split_windows_are_refused_behind_a_filter(cluster, collector, by):
+    """Most records are in whole windows, but the filter omits them. The key may also depend on the filter."""
+
+    def is_north(event):
+        event["site"] = event["pump"]
+        return event["pump"] == "north"
+
+    def registered(event):
+        if event["pump"] != "north":
+            raise ConnectionError("the registry does not answer for this pump")
+        return event["pump"]
+
+    keyed(cluster)
+    spread(cluster, range(120, 150))
+    windowed = STREAM.filter(is_north).window(fs.Tumbling(60), by=registered if by == "registered" else by)
+    with pytest.raises(ValueError, match="30 of the latest 30 records"):
+        collector.run(windowed.agg(n=fs.count()))
+
+
 def test_the_sample_uses_the_records_function(cluster, collector):
     """One message contains the readings of several pumps."""
 
@@ -190,7 +224,7 @@ def test_an_outage_of_a_function_ends_the_loop_at_once(cluster, place):
         source = cluster.results(by_pump(stream=STREAM.filter(look_up)))
     with pytest.raises(ConnectionError, match="at offset 0"):
         list(source)
-    assert len(calls) == 2
+    assert len(calls) == {"decode": 2, "filter": 1}[place]
 
 
 @both_sinks

@@ -2,6 +2,9 @@
 
 The check reads a sample of the latest messages. It applies only before the consumer group's first commit. A check of a running
 deployment could stop a correct query weeks later, for example when a device moves to another gateway.
+
+The run reads the sampled messages again, so a filter that drops repeated ids would drop them all. The check therefore begins
+without the filters. A filter only removes records, so it cannot split a window that is whole.
 """
 
 from __future__ import annotations
@@ -9,7 +12,7 @@ from __future__ import annotations
 from collections import defaultdict
 from collections.abc import Iterator
 from contextlib import closing
-from dataclasses import replace
+from dataclasses import dataclass, replace
 from itertools import takewhile
 from operator import attrgetter
 from typing import Any, Final, NamedTuple, cast
@@ -40,24 +43,65 @@ class _Part(NamedTuple):
     message_keys: list[bytes]
 
 
+@dataclass
+class _Evidence:
+    """How many sampled records have reached a window, and how many of them are in split windows."""
+
+    records: int = 0
+    split_records: int = 0
+    #: The key of a split window.
+    example: object = None
+    #: Whether an error of the caller's functions has ended the sample early.
+    has_failed: bool = False
+
+    def add(self, key: object, window: list[_Part]) -> None:
+        count = sum(len(part.message_keys) for part in window)
+        self.records += count
+        if _is_split(window):
+            self.split_records += count
+            self.example = key
+
+
 def check_keys(plan: Plan, topic: Topic, config: dict[str, Any], stop: Flag) -> bool:
     """Raise ``ValueError`` if most of the latest records are in split windows. Return whether the topic had any message."""
     sizes = {number: high - low for number, (low, high) in topic.ranges(topic.numbers).items() if low < high}
     if len(sizes) < 2:
         return bool(sizes)
-    partitions = {number: _SampledPartition(plan, number) for number in sizes}
-    with closing(Sample(topic, config, sizes)) as sample:
+    query = plan.query
+    if query.windowed.stream._filters:
+        unfiltered = _evidence(plan, _without_filters(query), Sample(topic, config, sizes), stop)
+        if unfiltered.records and not unfiltered.split_records and not unfiltered.has_failed:
+            return True
+    _refuse_if_split(topic.name, query, _evidence(plan, query, Sample(topic, config, sizes), stop))
+    return True
+
+
+def _without_filters(query: Query) -> Query:
+    stream = replace(query.windowed.stream, _filters=())  # type: ignore[call-arg]  # only a filtered stream has the field
+    return replace(query, windowed=replace(query.windowed, stream=stream))
+
+
+def _evidence(plan: Plan, query: Query, sample: Sample, stop: Flag) -> _Evidence:
+    """Run the query on the sample, and close the sample."""
+    partitions: dict[int, _SampledPartition] = {}
+    evidence = _Evidence()
+    with closing(sample):
         for number, messages in sample.batches():
+            if number not in partitions:
+                partitions[number] = _SampledPartition(plan, query, number)
             partitions[number].add(_until_stopped(messages, stop))
             # During an outage of a schema registry, for example, each further message would wait for its own timeout.
             if partitions[number].has_failed:
+                evidence.has_failed = True
                 break
     by_key = defaultdict[object, list[_Part]](list)
     for number, partition in partitions.items():
         for pane in partition.finish():
             by_key[pane.key].append(_Part(number, pane.start, pane.end, pane.value["message_keys"]))
-    _refuse_if_split(topic.name, plan.query, by_key)
-    return True
+    for key, parts in by_key.items():
+        for window in _overlapping(parts):
+            evidence.add(key, window)
+    return evidence
 
 
 def _until_stopped(messages: list[Any], stop: Flag) -> Iterator[Any]:
@@ -71,8 +115,8 @@ def _until_stopped(messages: list[Any], stop: Flag) -> Iterator[Any]:
 class _SampledPartition:
     """Puts the records of one partition into the query's windows, but collects their message keys instead of the aggregates."""
 
-    def __init__(self, plan: Plan, number: int) -> None:
-        self._feed = plan.feed(number, self._simplified(plan.query))
+    def __init__(self, plan: Plan, query: Query, number: int) -> None:
+        self._feed = plan.feed(number, self._simplified(query))
         self._marks = Marks(self._feed.timing, 0)
         self._panes: list[Pane] = []
         #: Whether one of the caller's functions has raised an error that would end the real run.
@@ -111,24 +155,16 @@ class _SampledPartition:
         return self._feed.message.key() or _NO_KEY
 
 
-def _refuse_if_split(topic: str, query: Query, by_key: dict[object, list[_Part]]) -> None:
-    records = 0
-    split_records = 0
-    example = None
-    for key, parts in by_key.items():
-        for window in _overlapping(parts):
-            count = sum(len(part.message_keys) for part in window)
-            records += count
-            if _is_split(window):
-                split_records += count
-                example = key
+def _refuse_if_split(topic: str, query: Query, evidence: _Evidence) -> None:
+    records = evidence.records
+    split_records = evidence.split_records
     if 2 * split_records <= records:
         return
     if query.windowed.by is None:
         cause = "The query has no by, so each partition would emit its own result for each window"
         remedy = "use a topic with one partition"
     else:
-        cause = f"Each partition would emit its own result for a key such as {short_key(example)}"
+        cause = f"Each partition would emit its own result for a key such as {short_key(evidence.example)}"
         remedy = "send the events to a topic whose message key is a column in by"
     raise ValueError(
         f"{topic}: the results would be partial, because {split_records} of the latest {records} records are in windows that "
