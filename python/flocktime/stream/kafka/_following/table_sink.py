@@ -18,6 +18,7 @@ from flocktime.stream.kafka._client.group import Group, losses_at
 from flocktime.stream.kafka._client.topic import Topic
 from flocktime.stream.kafka._following.choice import Choice, Facts, choose
 from flocktime.stream.kafka._following.other_topic import OtherTopic
+from flocktime.stream.kafka._following.repair import Repair
 from flocktime.stream.kafka._following.rewind import Rewind, find_rewinds
 from flocktime.stream.kafka._following.same_query import SameQuery
 from flocktime.stream.kafka._outcomes import REPLAYED_INDEX, RecordsDeleted, Replayed
@@ -52,12 +53,11 @@ class _Followed:
     counted: int
     #: As in ``Start``.
     is_whole: bool
+    repair: Repair
     #: The log clock at the offset ``counted``. The column ``complete_until`` is computed from this clock.
     #: ``store`` copies the clock to ``progress`` only when it also stores an offset. While ``CommitGuard`` pauses commits, the
     #: column must not advance, because a corrected query will read the uncommitted messages again, and may add rows for them.
     clock_ms: int = 0
-    #: For sessions: whether the replay has rejected a record that is not stored as an aside, so the query has changed.
-    rejects_more: bool = False
 
 
 class TableSink:
@@ -159,8 +159,9 @@ class TableSink:
         progress = followed.progress
         for item in step:
             if isinstance(item, Pane):
-                if item.index == REPLAYED_INDEX and not followed.rejects_more:
-                    continue  # The previous collector has stored this session.
+                if item.index == REPLAYED_INDEX:
+                    followed.repair.take(item)
+                    continue
                 progress.pending.add(item)
                 progress.sample = item
                 if progress.kept.failures:
@@ -174,6 +175,9 @@ class TableSink:
                 followed.clock_ms = max(followed.clock_ms, item.clock)
                 followed.counted = item.position
                 progress.unsaved.clear()
+                followed.repair.end_replay()
+            else:
+                followed.repair.note_clock(item.clock)
         return []
 
     def is_due(self, number: int) -> bool:
@@ -221,8 +225,8 @@ class TableSink:
             progress.kept.add_without_record(aside)
         elif aside.record is not None:  # A tombstone is only counted.
             progress.kept.add_message(aside, aside.position)
-            if isinstance(aside, Replayed) and self._timing.has_sessions and not followed.rejects_more:
-                followed.rejects_more = not self._transactions.has_aside(progress.kept.last_id())
+            if followed.repair.awaits(aside.position) and not self._transactions.has_aside(progress.kept.last_id()):
+                followed.repair.begin()
 
     def _delete_previous_asides(self, restarted: list[Progress]) -> None:
         """Delete the previous collector's open batches, unless Kafka has deleted or lost their messages."""
@@ -321,7 +325,8 @@ class TableSink:
         if clock_ms < progress.details.clock_ms:
             progress.details.clock_ms = clock_ms
             progress.details.idle_ms = 0
-        self._partitions[number] = _Followed(progress, start.ready, start.is_whole)
+        repair = Repair(start, self._timing, progress)
+        self._partitions[number] = _Followed(progress, start.ready, start.is_whole, repair)
 
     def _parsed(self, number: int, stored: StoredCheckpoint | None) -> CommittedOffset | None:
         """Convert a stored checkpoint to an offset with its metadata. This is the inverse of ``_for_database``."""

@@ -41,7 +41,7 @@ class PartitionRun:
         position, end, ready, epoch, is_whole: As in the public ``Partition``.
         silent_from: The monotonic time, in seconds, from which the partition is considered idle.
         emits_replayed: Whether the bad records of the replay are emitted, as ``Replayed``.
-        emits_shortened_sessions: Whether the sessions that close after such a record are emitted, with ``REPLAYED_INDEX``.
+        emits_shortened_sessions: Whether the sessions that such a record may shorten are emitted, with ``REPLAYED_INDEX``.
         feed: Decodes the messages, adds their records to the windows, and counts the records that were dropped.
     """
 

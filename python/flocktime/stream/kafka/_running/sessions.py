@@ -6,6 +6,7 @@ which is harmless: it ends no later than the original session did, so it expires
 
 A changed query can reject a record that had kept a session open. The rest of that session then closes during the replay, although
 no collector has emitted it. So after a bad record, the replay passes the sessions that it closes to ``Table.follow``.
+With ``lateness``, it passes all of them, because the rejected record may have reopened a session that had closed before.
 """
 
 from __future__ import annotations
@@ -44,7 +45,9 @@ class SessionRun(PartitionRun):
 
     def _may_be_unemitted(self, pane: Pane) -> bool:
         committed = self._start.metadata
-        if committed is None or not self._has_replayed_bad_record or not self.emits_shortened_sessions:
+        if committed is None or not self.emits_shortened_sessions:
+            return False
+        if not self._has_replayed_bad_record and not self.feed.engine.query.windowed.lateness:
             return False
         return bool(pane.start >= self.feed.engine.scale.show(self.feed.timing.ticks(committed.open_from_ms)))
 
