@@ -6,7 +6,7 @@ import pytest
 from prometheus_client import CollectorRegistry
 
 import flocktime.stream as fs
-from flocktime import Clock, Timestamp
+from flocktime import Clock
 from flocktime.integrations.prometheus import FlocktimeCollector
 from flocktime.stream.kafka import results
 from tests.kafka.broker import Event, until
@@ -18,25 +18,25 @@ ORDERS = fs.Stream(max_delay=2).filter(lambda event: "order" in event)
 PATHS = ORDERS.window(fs.Session(5), by="order").agg(steps=fs.collect("step"))
 
 
-def test_split_keys_and_ignored_timestamps_are_reported_once(broker, settings, caplog):
-    """The first orders are in one partition each and have no timestamps, so they cause no warning."""
+def test_split_keys_are_reported_once(broker, settings, caplog):
+    """The first orders are in one partition each, so they cause no warning."""
 
     def send(ms, records):
         events = [Event(partition, record, ms) for partition, record in enumerate(records)]
         broker.send(settings.topic, [*events, Event(0, {}, ms + 10_000), Event(1, {}, ms + 10_000)])
 
     def warnings():
-        return [caplog.text.count(text) for text in ("is split between", "time='flocktime'", "has omitted")]
+        return [caplog.text.count(text) for text in ("is split between", "has omitted")]
 
     ms = now() - HOUR
     broker.create(settings.topic, 2)
     send(ms, [{"order": order, "step": 0} for order in "ab"])
     with running(settings, PATHS, per_partition=False):
         until(lambda: positions(broker, settings) == [2, 2])
-        assert warnings() == [0, 0, 0]
-        send(ms + 20_000, [{"order": "c", "step": step, "flocktime": str(Timestamp(step))} for step in range(2)])
+        assert warnings() == [0, 0]
+        send(ms + 20_000, [{"order": "c", "step": step} for step in range(2)])
         until(lambda: positions(broker, settings) == [4, 4])
-    assert warnings() == [1, 1, 0]
+    assert warnings() == [1, 0]
 
 
 def test_omitted_messages_are_committed(broker, settings, caplog):

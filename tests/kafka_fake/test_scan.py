@@ -9,6 +9,7 @@ import pytest
 from confluent_kafka import KafkaError
 
 import flocktime.stream as fs
+from flocktime import Timestamp
 from flocktime.stream._table.sqlite import SQLite
 from flocktime.stream.kafka import RecordsDeleted, readers
 from flocktime.stream.kafka._scanning import inbox, merge, outbox
@@ -463,3 +464,45 @@ def test_a_state_may_contain_only_listed_classes(shop):
     shop.follow(query, classes=[Account])
     assert shop.outputs() == ["stored"]
     shop.refuses(fs.InvalidState, r"Account.*classes=", query)
+
+
+def send_with_timestamp(shop, step):
+    second = int(shop.cluster.now) + 1
+    stamp = Timestamp(1000 * START_MS + 1_000_000 * second, ord(step))
+    shop.cluster.send(second, step=step, flocktime=str(stamp))
+
+
+def steps(time=None, unit=None, **options):
+    stream = fs.Stream(time=time, unit=unit, max_delay=2)
+    return stream.scan(lambda state, event: (state, event["step"]), expire=None, **options)
+
+
+@pytest.mark.parametrize(("correction", "expected"), [({"time": "flocktime"}, "ab"), ({"any_order": True}, "ba")])
+def test_a_new_scan_without_time_is_refused_and_its_correction_runs(shop, correction, expected):
+    """Nothing is stored, so the corrected scan can use the same group and table."""
+    for step in "ba":
+        send_with_timestamp(shop, step)
+    with pytest.raises(ValueError, match=r"Use Stream\(time='flocktime'"):
+        shop.follow(steps())
+    assert shop.outputs() == []
+    shop.follow(steps(**correction))
+    assert shop.outputs() == list(expected)
+
+
+@pytest.mark.parametrize("unit", [None, "ms"])
+def test_a_scan_that_began_on_an_empty_topic_is_still_new(shop, unit):
+    """Its checkpoint contains no state."""
+    shop.follow(steps(unit=unit))
+    send_with_timestamp(shop, "a")
+    with pytest.raises(ValueError, match="this scan has no time"):
+        shop.follow(steps(unit=unit))
+    assert shop.outputs() == []
+
+
+def test_a_scan_without_time_but_with_states_keeps_running(shop):
+    """A refusal would lose its states, because a stream with ``time`` cannot restore them."""
+    shop.cluster.send(0, step="foreign")
+    shop.follow(steps())
+    send_with_timestamp(shop, "a")
+    shop.follow(steps())
+    assert shop.outputs() == ["foreign", "a"]

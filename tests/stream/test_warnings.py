@@ -3,7 +3,7 @@
 import pytest
 
 import flocktime.stream as fs
-from flocktime.stream._warnings import MANY_OMITTED, Warnings, orders_by_arrival
+from flocktime.stream._warnings import MANY_OMITTED, Warnings
 from flocktime.stream.kafka._running.warnings import MAX_KEYS, SplitKeys
 
 
@@ -22,14 +22,6 @@ def test_a_busy_source_reports_its_filter_after_many_records(caplog):
         warnings.all_omitted(count, is_idle=False)
     [message] = caplog.messages
     assert message.startswith(f"events: the filter has omitted all {MANY_OMITTED} records")
-
-
-@pytest.mark.parametrize("fold", [fs.collect, fs.first, fs.last, fs.sum])
-@pytest.mark.parametrize("time", [None, "flocktime"])
-def test_only_ordered_folds_without_a_time_depend_on_arrival(fold, time):
-    """Other queries need no warning about the field ``flocktime``."""
-    query = fs.Stream(time=time).window(fs.Session(5)).agg(value=fold("step"))
-    assert orders_by_arrival(query) == (time is None and fold is not fs.sum)
 
 
 def session(key, start):

@@ -14,8 +14,8 @@ from typing import Any, Final
 
 from flocktime._process.interrupts import raise_interrupt
 from flocktime.stream._engine.engine import Engine
+from flocktime.stream._engine.field_stamps import FieldStamps
 from flocktime.stream._run import MAX_OPEN
-from flocktime.stream._warnings import orders_by_arrival
 from flocktime.stream.kafka._running.limits import Limits
 from flocktime.stream.kafka._running.marks import Marks
 from flocktime.stream.kafka._running.timing import NO_TIME, Timing, moment_converter
@@ -49,8 +49,6 @@ class MessageFeed:
         skipped: The number of messages for which the function ``records`` has returned no record.
         unusable_match: The aside of the first record that passed the filters but could not be used. It stays ``None`` if
             another record had already reached a window.
-        has_ignored_field: Whether the query orders records by their arrival, although a record had a timestamp in its field
-            ``flocktime``. The reader then logs a warning that the field is ignored.
     """
 
     def __init__(self, query: Query, decode: Decode, records: Records | None, limits: Limits) -> None:
@@ -58,14 +56,12 @@ class MessageFeed:
         self._split = records
         self._limits = limits
         self._moment = moment_converter(query.windowed.stream.unit)
-        self._orders_by_arrival = orders_by_arrival(query)
         self._has_more = False
         self.message: Any = None
         self.clock = NO_TIME
         self.clock_message: Any = None
         self.skipped = 0
         self.unusable_match: Aside | None = None
-        self.has_ignored_field = False
         self.engine = self._new_engine(query)
         self.timing = Timing(query, self.engine)
 
@@ -190,7 +186,8 @@ class MessageFeed:
         stream = query.windowed.stream
         arrival = self._clock_in_ms if stream.unit == "ms" else self._clock_as_moment
         stream = replace(stream, time=stream.time or self._message_time, arrival=arrival)
-        return Engine(replace(query, windowed=replace(query.windowed, stream=stream)), MAX_OPEN, stamped=False)
+        with_times = replace(query, windowed=replace(query.windowed, stream=stream))
+        return Engine(with_times, MAX_OPEN, stamped=False, field_stamps=FieldStamps.for_query(query))
 
     def _clock_in_ms(self, _record: Any) -> int:
         return self.clock
@@ -198,9 +195,7 @@ class MessageFeed:
     def _clock_as_moment(self, _record: Any) -> Any:
         return self._moment(self.clock)
 
-    def _message_time(self, record: Any) -> Any:
-        if self._orders_by_arrival and isinstance(record, dict) and "flocktime" in record:
-            self.has_ignored_field = True
+    def _message_time(self, _record: Any) -> Any:
         return self._moment(self.message.timestamp()[1])
 
 

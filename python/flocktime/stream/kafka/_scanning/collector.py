@@ -23,7 +23,6 @@ from flocktime.stream._stopping import Flag
 from flocktime.stream._table.progress import Progress, StoredCheckpoint
 from flocktime.stream._table.states import StateRow
 from flocktime.stream._table.transactions import Transactions
-from flocktime.stream._warnings import Warnings
 from flocktime.stream.kafka._client.commits import OffsetMetadata
 from flocktime.stream.kafka._client.group import Group
 from flocktime.stream.kafka._client.member import Fetched, Member, MustRejoin
@@ -66,7 +65,6 @@ class Collector:
         self._member = member
         self._lease = lease
         self._transactions = transactions
-        self._warnings = Warnings(group.topic.name)
         self._has_warned = False
         #: A warning is due at this monotonic time, unless the clock has left this value.
         self._standstill_at = 0.0
@@ -227,8 +225,6 @@ class Collector:
                 for _ in feed.steps(part, None):
                     self._outbox.take(feed.message)
                 self._lease.renew_if_due()
-        if feed.has_ignored_field:
-            self._warnings.ignored_field()
         return bool(batches)
 
     def _throttle(self) -> None:
@@ -260,6 +256,7 @@ class Collector:
 
     def _save(self) -> None:
         feed, outbox = self._feed, self._outbox
+        feed.engine.check_scan()
         feed.scanned.pack_all()
         outbox.take()
         self._saved_at = began = monotonic()

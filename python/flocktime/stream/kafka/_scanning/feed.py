@@ -8,6 +8,7 @@ from typing import Any, cast
 
 from flocktime._backend import Timestamp
 from flocktime.stream._engine.engine import Engine
+from flocktime.stream._engine.field_stamps import FieldStamps
 from flocktime.stream._scan.scanned import Scanned
 from flocktime.stream.kafka._running.feed import Decode, MessageFeed, Records
 from flocktime.stream.kafka._running.limits import Limits
@@ -44,8 +45,8 @@ class ScanFeed(MessageFeed):
         # A saved run has a checksum of each function, and a method's checksum would include the clock.
         time = stream.time or (lambda record: self._message_time(record))  # noqa: PLW0108
         stream = replace(stream, time=time, arrival=lambda _: self.arrival)
-        query = replace(query, windowed=replace(query.windowed, stream=stream))
-        return _Engine(query, self._max_open, self._message_lead_ms)
+        with_times = replace(query, windowed=replace(query.windowed, stream=stream))
+        return _Engine(with_times, self._max_open, self._message_lead_ms, FieldStamps.for_query(query))
 
     def _message_lead_ms(self) -> int:
         """How far the current message is ahead of the clock."""
@@ -55,8 +56,10 @@ class ScanFeed(MessageFeed):
 class _Engine(Engine):
     """Measures ``max_lead`` from a record's own message, because the clock waits for the slowest partition."""
 
-    def __init__(self, query: Query, max_open: int, message_lead_ms: Callable[[], int]) -> None:
-        super().__init__(query, max_open, stamped=False)
+    def __init__(
+        self, query: Query, max_open: int, message_lead_ms: Callable[[], int], field_stamps: FieldStamps | None
+    ) -> None:
+        super().__init__(query, max_open, stamped=False, field_stamps=field_stamps)
         self._message_lead_ms = message_lead_ms
         self._ticks_per_ms = self.scale.ticks(1) / 1000
         self._accepted_lead = self._max_lead

@@ -17,6 +17,7 @@ from flocktime._common.arguments import integer
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.engine import Engine
+from flocktime.stream._engine.field_stamps import FieldStamps
 from flocktime.stream._saving import runs
 from flocktime.stream._saving.classes import restricted_loader
 from flocktime.stream._saving.damage import Damage, DamagedState, checked_field, is_number
@@ -126,7 +127,8 @@ class Checkpoints:
         self.furthest = StreamPosition()
 
     def empty(self) -> tuple[Engine, StreamPosition]:
-        return Engine(self._query, self._max_open, stamped=True), StreamPosition()
+        engine = Engine(self._query, self._max_open, stamped=True, field_stamps=FieldStamps.for_query(self._query))
+        return engine, StreamPosition()
 
     def load(self) -> Steps[tuple[Engine, StreamPosition]]:
         self._has_withdrawn = False

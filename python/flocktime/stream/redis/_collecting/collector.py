@@ -17,6 +17,7 @@ from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.asides import check_aside, or_default
+from flocktime.stream._engine.field_stamps import FIELD
 from flocktime.stream._open_windows.sessions import Sessions
 from flocktime.stream._pushed import PushedEvents
 from flocktime.stream._saving.format import InvalidState
@@ -28,7 +29,7 @@ from flocktime.stream._stopping import Flag, Stopped
 from flocktime.stream._table.setup import check_role
 from flocktime.stream._table.store import CHANGED_QUERY, Store
 from flocktime.stream._table.transactions import Outdated
-from flocktime.stream._warnings import EndlessSessions, Warnings, orders_by_arrival
+from flocktime.stream._warnings import EndlessSessions, Warnings
 from flocktime.stream.outcomes import Aside, Pane
 from flocktime.stream.redis._collecting.checkpoints import Checkpoints, StreamPosition
 from flocktime.stream.redis._collecting.following import TableSink
@@ -291,8 +292,6 @@ class Collector:
     def _check_query(self, batch: Batch) -> None:
         """Warn if the query does not seem to fit the entries."""
         engine = self._engine
-        if orders_by_arrival(engine.query) and any("flocktime" in parts for _, parts in batch.entries):
-            self._warnings.ignored_field()
         if engine.omitted == engine.windows.records > 0:
             is_idle = batch.is_last and batch.now_ms - ms_of(self._reached.cursor) >= IDLE_MS
             self._warnings.all_omitted(engine.omitted, is_idle=is_idle, effect="only a new name reads them again")
@@ -330,6 +329,7 @@ class Collector:
             # continues with the next record.
             with suppress(WrongTime):
                 yield from self._keeping_lease(self._engine.steps(records, pauses=False))
+        self._engine.check_scan()
         # If the collector has caught up, advance the log clock to Redis's current time. Otherwise no window would close on an
         # idle stream. This does not change the results, because Redis gives each future entry an id of at least that time. The
         # next entry would therefore close the same windows, for example when a restarted collector reads the entries again.
@@ -358,6 +358,7 @@ class Collector:
         decoder = self._decoder
         arrival = _at(reached.clock)
         added = origins.added
+        field_stamps = self._engine.field_stamps
         for entry in batch.entries:
             entry_id, parts = entry
             reached.cursor = entry_id
@@ -369,6 +370,8 @@ class Collector:
                 if is_resent(entry):
                     del fields[RESENT]
                     origins.has_resent = True
+            if field_stamps is not None:
+                field_stamps.of_entry = fields.get(FIELD)
             record: object = fields
             try:
                 if (ms := ms_of(entry_id)) > reached.clock:
