@@ -31,6 +31,7 @@ class Trial:
         self._steps = []
         self._stop = threading.Event()
         self._checked_commits = 0
+        self._has_updated_progress = False
         #: What ``check_progress`` has raised in the relay's threads.
         self._failures = []
         addresses = {REDIS: ("127.0.0.1", server.port), POSTGRES: f"{database.connection.info.host}/.s.PGSQL.5432"}
@@ -101,7 +102,12 @@ class Trial:
             raise TimeoutError(f"the collector has stalled for {STALL_S} s")
 
     def _check_commit(self, request, reply):
-        if b"UPDATE flocktime_progress" in request and b"COMMIT\0" in reply:
+        """With asides or a checkpoint, ``COMMIT`` follows in a later request than the progress."""
+        if b"BEGIN ISOLATION" in request:
+            self._has_updated_progress = False
+        if b"UPDATE flocktime_progress" in request:
+            self._has_updated_progress = True
+        if self._has_updated_progress and b"COMMIT\0" in reply:
             self._checked_commits += 1
             try:
                 checks.check_progress(self.database)
