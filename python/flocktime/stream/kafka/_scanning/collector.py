@@ -15,7 +15,6 @@ from typing import Any, Final
 from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream._open_windows.saved_outcomes import Loads
-from flocktime.stream._pushed import PushedEvents
 from flocktime.stream._saving import runs
 from flocktime.stream._saving.damage import Damage
 from flocktime.stream._saving.format import decode
@@ -71,7 +70,6 @@ class Collector:
         self._watched_clock = -1
         self._paused: set[int] = set()
         self._saved_at = monotonic()
-        self._pushed = PushedEvents()
         self._saving_s = 0.0
         self._check_at = monotonic() + _CHECK_S
 
@@ -261,8 +259,6 @@ class Collector:
         outbox.take()
         self._saved_at = began = monotonic()
         if not feed.clock or outbox.is_withheld():
-            return
-        if not self._pushed.wait_until_sent() and not outbox.is_full:  # A full outbox cannot wait.
             return
         state = runs.save(feed.engine, repeat=False)
         if len(state) < _LARGE_BYTES or began >= self._check_at:

@@ -19,7 +19,6 @@ from flocktime.stream._definition import ScanDefinition
 from flocktime.stream._engine.asides import check_aside, or_default
 from flocktime.stream._engine.field_stamps import FIELD
 from flocktime.stream._open_windows.sessions import Sessions
-from flocktime.stream._pushed import PushedEvents
 from flocktime.stream._saving.format import InvalidState
 from flocktime.stream._saving.gaps import refuse_gap
 from flocktime.stream._saving.runs import note_lost_states
@@ -70,7 +69,6 @@ class Collector:
         self._has_table = False
         self._is_saved = True
         self._is_delivering = False
-        self._pushed = PushedEvents()
         self._has_checked_pane = False
         #: Whether the query is known to fit the entries, even if no record has reached a window. That is known once ``where``
         #: has filtered out an entry without an error, or if the loaded checkpoint already includes entries. While this flag is
@@ -229,7 +227,7 @@ class Collector:
             yield pane
 
     def _save(self) -> Steps[None]:
-        if self._is_saved or not self._pushed.wait_until_sent():
+        if self._is_saved:
             return
         report = self._engine.report()
         are_all_bad = (

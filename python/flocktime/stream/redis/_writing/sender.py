@@ -15,7 +15,6 @@ from flocktime._process import shutdown
 from flocktime._process.log import is_due, logger
 from flocktime._process.monotonic import monotonic
 from flocktime.events import BufferClosed, BufferEmpty, EventBuffer, ForkedBuffer
-from flocktime.stream import _pushed
 from flocktime.stream.redis._client import RETRY_S, address_of, explain_mistake, leave_replica, unlock_after_fork
 from flocktime.stream.redis._scripts import BATCH_BYTES, BATCH_ENTRIES
 from flocktime.stream.redis._writing.chain import Chain
@@ -66,7 +65,7 @@ class Sender:
         #: The two parts of ``process``, which ``push`` compares because that is cheaper than calling ``current_process``.
         self.process_id = os.getpid()
         self.generation = fork_generation()
-        self.stream = stream
+        self._stream = stream
         self._chain = Chain(client, stream, resend)
         #: Whether this sender was started in uWSGI's master process. That process forks without running Python's fork hooks, so
         #: ``_before_fork`` cannot wait for the sender. Instead, each ``push`` waits up to ``FORK_S`` until its event is sent.
@@ -88,20 +87,10 @@ class Sender:
         self._thread_id: int | None = None
         start_thread(self._run)
         _senders.add(self)
-        _pushed.running.add(self)
         shutdown.at_end.add(_before_stop)
         call_before_own_sigterm(_before_stop)
         call_before_pool_result(_before_stop)
         call_at_worker_exit(_before_exit, self.process)
-
-    def is_own(self) -> bool:
-        """Whether this sender belongs to the current process, and not to an ancestor."""
-        return self.process == current_process()
-
-    def pushed(self) -> int:
-        """Return the number of events that the buffer has accepted so far."""
-        stats = self.buffer.stats()
-        return stats.pushed - stats.rejected
 
     def flush(self, timeout_s: float) -> None:
         # The sender's own thread gets here if it logs a message and the logging handler calls ``flush``. That thread must not
@@ -110,7 +99,7 @@ class Sender:
             return
         if missing := self.wait(timeout_s, during_outage=True):
             raise TimeoutError(
-                f"Redis has not acknowledged {missing:,} events for {self.stream!r} within {timeout_s:.3g} s"
+                f"Redis has not acknowledged {missing:,} events for {self._stream!r} within {timeout_s:.3g} s"
                 f"{self.latest_error()}"
             )
 
@@ -132,11 +121,12 @@ class Sender:
 
         The wait lasts at most ``timeout_s``. If ``during_outage`` is true, an outage does not end the wait.
 
-        Before a fork or a checkpoint, pass ``during_outage=False``. First, the wait then includes a running ``_check``, so
+        Before a fork, pass ``during_outage=False``, which has two effects. First, the wait includes a running ``_check``, so
         that no request is running at the fork. Second, an outage ends the wait, so that an unreachable Redis does not delay
         every fork. An outage means that the current request has failed, or has already been running for ``FORK_S``.
         """
-        pushed = self.pushed()
+        stats = self.buffer.stats()
+        pushed = stats.pushed - stats.rejected
 
         def is_over() -> bool:
             if during_outage:
@@ -155,19 +145,18 @@ class Sender:
 
     def destination(self) -> object:
         """Return a value that is equal for all senders that append to the same stream of the same server."""
-        return address_of(self.client), self.stream
+        return address_of(self.client), self._stream
 
     def _run(self) -> None:
         self._thread_id = _thread.get_ident()
         # Under gevent, this loop is a greenlet, so it survives a fork. The check of the process ends the child's copy.
         with suppress(BufferClosed, ForkedBuffer):
-            while self.is_own():
+            while self.process == current_process():
                 try:
                     self._append(self._next_batch())
                 except BufferEmpty:
                     self._check()
         _senders.discard(self)
-        _pushed.running.discard(self)
 
     def _next_batch(self) -> list[str]:
         """Wait for events, and return them as the lines of one batch.
@@ -207,16 +196,16 @@ class Sender:
 
     def _append(self, lines: list[str]) -> None:
         self._sent_at = monotonic()
-        while self.is_own():
+        while self.process == current_process():
             try:
                 self._test_idle_connection()
                 self._chain.append(lines)
             except Exception as error:
                 self._attempted_at = monotonic()
-                reason = explain_mistake(error, self.stream, self._chain.key) or f"{type(error).__name__}: {error}"
+                reason = explain_mistake(error, self._stream, self._chain.key) or f"{type(error).__name__}: {error}"
                 self._error = reason
                 if is_due(self._chain.key, 30):
-                    logger("flocktime.stream").warning("cannot append to %r, retrying: %s", self.stream, reason)
+                    logger("flocktime.stream").warning("cannot append to %r, retrying: %s", self._stream, reason)
                 leave_replica(self.client, error)
                 # Call ``_report`` only after logging and disconnecting. It wakes any thread that is waiting to fork, and the
                 # fork must not happen during those operations.
@@ -230,7 +219,7 @@ class Sender:
 
     def _test_idle_connection(self) -> None:
         if monotonic() - self._attempted_at >= IDLE_S:
-            close_if_dropped(self.client, self.stream)
+            close_if_dropped(self.client, self._stream)
 
     def _report(self, acknowledged: int, error: str | None) -> None:
         with self._progress:
@@ -240,7 +229,7 @@ class Sender:
 
 
 def _own_senders() -> list[Sender]:
-    return [sender for sender in _senders.copy() if sender.is_own()]
+    return [sender for sender in _senders.copy() if sender.process == current_process()]
 
 
 @atexit.register
