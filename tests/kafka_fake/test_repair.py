@@ -6,6 +6,7 @@ import pytest
 
 import flocktime.stream as fs
 from tests.kafka_fake.collector import STREAM, cluster_fixture, collector_fixture  # noqa: F401
+from tests.kafka_fake.rejecting import query, send
 
 WINDOWS = {
     "session": STREAM.window(fs.Session(10), by="user"),
@@ -14,19 +15,6 @@ WINDOWS = {
     "early trigger": STREAM.window(fs.Tumbling(60), by="user", early=fs.Count(1)),
 }
 SUBSETS = [(0,), (1,), (2,), (0, 1, 2)]
-
-
-def query(windowed, rejected=()):
-    def checked_id(event):
-        if event["id"] in rejected:
-            raise ValueError("the event lacks a new field")
-        return event["id"]
-
-    return windowed.agg(ids=fs.collect(checked_id))
-
-
-def send(cluster, second, user="a"):
-    cluster.send(second, user=user, id=len(cluster.logs[0]))
 
 
 def in_rows(collector):

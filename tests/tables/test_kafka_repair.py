@@ -6,7 +6,7 @@ pytest.importorskip("confluent_kafka")
 
 import flocktime.stream as fs
 from tests.kafka_fake.collector import cluster_fixture  # noqa: F401
-from tests.kafka_fake.test_repair import query, send
+from tests.kafka_fake.rejecting import query, send
 
 pytestmark = pytest.mark.processes
 
