@@ -346,3 +346,23 @@ def test_readers_of_one_loop_share_a_wakeup(monkeypatch: pytest.MonkeyPatch) -> 
 
     assert [values(parsed(messages.decode())) for messages, _ in asyncio.run(main())] == [[0]] * 50
     assert len(calls) == 1
+
+
+@pytest.mark.parametrize(("totals", "gaps"), [([0, 0], 0), ([5, 5], 1), ([0, 5, None, 5, 6], 2), ([5, 0, 2, 1], 3)])
+def test_each_change_in_the_dropped_events_is_a_gap(totals, gaps):
+    """The gap precedes the events that survived. A total that starts again belongs to a new buffer."""
+    feed = EventFeed()
+    feed.publish(numbered(1))
+    for number, total in enumerate(totals, 1):
+        feed.publish(numbered(1, number), dropped=total)
+    found = values(read(feed))
+    assert (found.count("gap"), len(found), found[-1]) == (gaps, 1 + len(totals) + gaps, len(totals))
+
+
+def test_events_that_were_dropped_before_the_first_call():
+    """A reader that has waited for the first event learns of the drop too."""
+    feed = EventFeed()
+    feed.publish(numbered(1), dropped=3)
+    assert values(read(feed)) == [0, "gap"]
+    with pytest.raises(ValueError, match="dropped"):
+        feed.publish([], dropped=-1)

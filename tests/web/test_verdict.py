@@ -203,7 +203,7 @@ def test_timestamps_in_the_future_are_the_headline(page):
     """The page does not look healthy, although all clocks agree. A host page changes the remedy."""
     found = verdict(TOGETHER, GOOD, GOOD, timestamps_ahead_us=HOUR_US, page=page)
     assert (found.tone, "".join(found.title)) == ("wrong", "The timestamps of gateway are 1 h in the future.")
-    assert found.remedy.startswith("Other hosts may reject them")
+    assert found.remedy.startswith("Other hosts may reject this member's timestamps")
     assert ("a restart does not help" in found.remedy) == (page is not None)
     assert found.warnings == ()
 

@@ -155,7 +155,7 @@ def _ahead_text(status: FlockStatus) -> str:
     text = f"timestamps are {ahead} ahead of the clock: it was ahead before, or accepted timestamps from the future"
     if not is_stuck(status):
         return text
-    text += ". Other hosts may reject them"
+    text += ". Other hosts may reject this member's timestamps"
     if status.page is not None:
         text += (
             ", and a restart does not help. Wait until real time has caught up, or start a new epoch, which keeps the "

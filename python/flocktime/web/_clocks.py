@@ -10,9 +10,11 @@ from typing import Final, Literal
 from flocktime._common.quoting import printable
 from flocktime.flock._os_clocks import distant_os_clocks
 from flocktime.flock._problems import is_stuck
-from flocktime.flock.status import FlockStatus
+from flocktime.flock.status import FlockStatus, PeerStatus
 
-ClockState = Literal["wrong", "differs", "agrees", "no vote", "silent"]
+ClockState = Literal["wrong", "differs", "cannot tell", "agrees", "no vote", "silent", "not polled"]
+#: A member polls at most this many peers in turn. It is ``Settings::view`` in the core.
+_PARTNERS: Final = 16
 _SPACE: Final = "\N{NO-BREAK SPACE}"
 _UNITS: Final = ((31_557_600e6, "year"), (86_400e6, "day"), (3600e6, "h"), (60e6, "min"), (1e6, "s"), (1e3, "ms"))
 
@@ -27,9 +29,12 @@ class ClockRow:
         offset_us: its time minus the flock's, microseconds; ``None``: unknown.
         error_us: error bound of the offset; ``None``: unknown.
         state: ``"differs"``: it is far from this member's clock, and it is undecided which of them is right.
+            ``"cannot tell"``: its clock agrees, but its timestamps may be in the future.
+            ``"not polled"``: it is not heard, because this member is polling other peers of a large flock.
         is_os_clock: whether the offset belongs to the member's OS clock. The member's own clock follows the flock.
         distant_os_us: its OS clock minus the flock's time, if that OS clock is far from the flock.
         is_in_future: its timestamps are far ahead of the flock, whatever its clock shows now.
+        is_remembered: the peer is not heard now, and the row shows its last known state.
     """
 
     key: str
@@ -40,10 +45,18 @@ class ClockRow:
     is_os_clock: bool = False
     distant_os_us: float | None = None
     is_in_future: bool = False
+    is_remembered: bool = False
+
+    @property
+    def has_fault(self) -> bool:
+        """Whether the member's clock, its OS clock or its timestamps are far from the flock."""
+        return self.state == "wrong" or self.is_in_future or self.distant_os_us is not None
 
 
-def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> list[ClockRow]:
-    """This member's clock, and then its peers' clocks. This member is rejecting the timestamps of ``rejected_nodes``."""
+def clock_rows(
+    status: FlockStatus, rejected_nodes: Collection[int] = (), unconfirmed_nodes: Collection[int] = ()
+) -> list[ClockRow]:
+    """This member's clock, and then its peers' clocks. The node ids are ``Rejections.nodes`` and ``Rejections.unconfirmed``."""
     own_us = -(status.offset_us or 0.0)
     os_us = None if status.os_offset_us is None else own_us + status.os_offset_us
     # The bound in the status includes the offset itself.
@@ -54,9 +67,7 @@ def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> lis
     for peer in status.peers:
         offset_us = None if peer.offset_us is None else own_us + peer.offset_us
         os_us = None if peer.os_offset_us is None else own_us + peer.os_offset_us
-        state: ClockState = (
-            "silent" if offset_us is None else "agrees" if peer.verdict in ("good", "wrong") else "no vote"
-        )
+        state = _peer_state(status, peer, unconfirmed_nodes)
         row = ClockRow(peer.name, printable(names.get(peer.name, peer.name)), offset_us, peer.error_us, state)
         rows.append(_judged(status, row, os_us, peer.name in wrong))
     in_future = {peer.name for peer in status.peers if peer.node in rejected_nodes}
@@ -66,6 +77,16 @@ def clock_rows(status: FlockStatus, rejected_nodes: Collection[int] = ()) -> lis
     return [replace(row, distant_os_us=distant.get(row.key), is_in_future=row.key in in_future) for row in rows]
 
 
+def _peer_state(status: FlockStatus, peer: PeerStatus, unconfirmed_nodes: Collection[int]) -> ClockState:
+    """The state of a peer, unless its clock is far from the flock."""
+    if peer.offset_us is None:
+        is_left_out = len(status.peers) > _PARTNERS and not peer.unanswered_rounds
+        return "not polled" if is_left_out else "silent"
+    if peer.verdict not in ("good", "wrong"):
+        return "no vote"
+    return "cannot tell" if peer.node in unconfirmed_nodes else "agrees"
+
+
 def state_text(row: ClockRow) -> str:
     """The text in the column "State". It includes the faults that the row's offset does not show."""
     parts: list[str] = ["wrong OS clock" if row.is_os_clock else row.state]
@@ -73,7 +94,8 @@ def state_text(row: ClockRow) -> str:
         parts.append(f"OS clock {duration(row.distant_os_us, sign=True)}")
     if row.is_in_future:
         parts.append("timestamps ahead")
-    return ", ".join(parts)
+    text = ", ".join(parts)
+    return f"last heard: {text}" if row.is_remembered else text
 
 
 def lacks_votes(status: FlockStatus) -> bool:
@@ -84,7 +106,7 @@ def lacks_votes(status: FlockStatus) -> bool:
 def _judged(status: FlockStatus, row: ClockRow, os_us: float | None, is_wrong: bool) -> ClockRow:
     """The same row, with another state if the clock is far from the flock or known to be wrong."""
     is_far = row.offset_us is not None and abs(row.offset_us) - (row.error_us or 0.0) > status.max_drift_us
-    if row.state == "silent" or not (is_far or is_wrong):
+    if row.offset_us is None or not (is_far or is_wrong):
         return row
     if (
         not is_wrong

@@ -126,6 +126,8 @@ class EventFeed:
         self._late: OrderedDict[tuple[bytes, int], bytes] = OrderedDict()
         #: Whether an event without a usable position was dropped, and the position of the latest gap for such events.
         self._is_gap_due, self._last_gap = False, b""
+        #: The latest value of the argument ``dropped``.
+        self._dropped = 0
         #: All events up to this position were published.
         self._latest = b""
         #: Whether ``_latest`` follows the time, also without events.
@@ -139,7 +141,7 @@ class EventFeed:
         #: Whether a reader has come from another log that was written at the same time as this log.
         self._has_rival = False
 
-    def publish(self, events: Iterable[Any], watermark: Timestamp | None = None) -> None:
+    def publish(self, events: Iterable[Any], watermark: Timestamp | None = None, *, dropped: int | None = None) -> None:
         """Append events and advance the feed's watermark. You can call this method from any thread.
 
         Call it at least once per second, even without events, because a browser that merges several feeds waits for each feed's
@@ -160,12 +162,17 @@ class EventFeed:
                 a ``datetime`` becomes an ISO 8601 string, NaN and infinity become ``null``, and any other unsupported object
                 becomes its ``str()``.
             watermark: A promise that all later events have greater timestamps. Panes and asides are placed after the watermark.
+            dropped: The total number of events that were lost before they reached the feed. Whenever it grows, readers receive
+                a ``"gap"``. If your buffer has ``overflow="drop_oldest"``, pass ``buffer.stats().dropped``, and read that value
+                after ``buffer.drain()``.
 
         Raises:
-            TypeError: An argument has an invalid type. Nothing was published.
+            ValueError, TypeError: An argument has an invalid value or type. Nothing was published.
         """
         if watermark is not None and not isinstance(watermark, Timestamp):
             raise TypeError(f"watermark must be a Timestamp, not {type(watermark).__name__}")
+        if dropped is not None:
+            dropped = integer("dropped", dropped, 0, 2**64 - 1)
         stamped, results = [], []
         for event in events:
             if isinstance(event, Pane | Aside):
@@ -179,6 +186,7 @@ class EventFeed:
             complete = b""
             if watermark is not None and watermark != Timestamp.MAX:  # of a closed buffer; the service may restart
                 complete = _position(watermark)
+            self._note_dropped(dropped)
             refused = self._add(stamped, complete)
             if complete:
                 self._has_watermark = True
@@ -279,6 +287,17 @@ class EventFeed:
             else:
                 self._append(message(position, lines))
         return refused
+
+    def _note_dropped(self, dropped: int | None) -> None:
+        """Report new drops ahead of the events that survived them, so that no reader takes those events for complete."""
+        if dropped is None:
+            return
+        # A smaller total comes from a new buffer, which has started at zero.
+        if dropped not in (0, self._dropped):
+            self._is_gap_due = True
+            if self._latest:
+                self._append_gap()
+        self._dropped = dropped
 
     def _contains(self, own: bytes, lines: bytes | _Unsendable) -> bool:
         """Whether the log contains an event with this timestamp and content."""

@@ -15,6 +15,7 @@ from weakref import ref
 from flocktime._process.monotonic import monotonic
 from flocktime.flock import Flock, FlockStatus
 from flocktime.web._clocks import ClockRow, clock_rows, duration, state_text
+from flocktime.web._faults import Faults
 from flocktime.web._files import Response, refuse
 from flocktime.web._rejections import Rejections
 from flocktime.web._verdict import ENDED, judge
@@ -29,7 +30,7 @@ _UNCLEAR_ROUNDS: Final = 15
 _REPORT_ROUNDS: Final = 30
 #: If no peer votes after this many rounds, as among monitors, the chart compares the clocks with this member's clock.
 _VOTE_ROUNDS: Final = 30
-_ORDER: Final = {"wrong": 0, "differs": 1, "agrees": 2, "no vote": 3, "silent": 4}
+_ORDER: Final = {"wrong": 0, "differs": 1, "cannot tell": 1, "silent": 2, "agrees": 3, "no vote": 4, "not polled": 5}
 
 
 class History:
@@ -44,6 +45,7 @@ class History:
         self._far: dict[str, int] = {}  # the latest round in which a clock was far from the flock, by its key
         self._os_far: dict[str, int] = {}  # the round since which an OS clock has been far from the others
         self._rejections = Rejections()
+        self._faults = Faults()
         threading.Thread(target=_run, args=(ref(self),), name="flocktime-history", daemon=True).start()
 
     def respond(self, query: str = "", **more: object) -> Response:
@@ -65,7 +67,7 @@ class History:
 
     def _page(self, after_ms: int) -> dict[str, Any]:
         status = self._flock.status()
-        rows = clock_rows(status, self._rejections.nodes)
+        rows = self._faults.restored(status, self._rows(status))
         shown = _first(rows)
         samples = [sample for sample in self._samples if sample.at_ms > after_ms]
         return {
@@ -81,13 +83,18 @@ class History:
             ],
         }
 
+    def _rows(self, status: FlockStatus) -> list[ClockRow]:
+        return clock_rows(status, self._rejections.nodes, self._rejections.unconfirmed)
+
     def _sample(self) -> bool:
         """Returns false after the end of the flock."""
         status = self._flock.status()
         if status.state in ENDED:
             return False
         self._rejections.update(status, self._flock.clock.stats())
-        rows = _first(clock_rows(status, self._rejections.nodes))
+        all_rows = self._rows(status)
+        self._faults.update(status, all_rows)
+        rows = _first(all_rows)
         far = {row.key: status.round for row in rows if row.state in ("wrong", "differs")}
         self._far = {key: at for key, at in (self._far | far).items() if status.round - at < _UNCLEAR_ROUNDS}
         self._os_far = {key: self._os_far.get(key, status.round) for key in _far_os_clocks(status)}
@@ -149,7 +156,7 @@ def _first(rows: list[ClockRow]) -> list[ClockRow]:
 
 
 def _urgency(row: ClockRow) -> tuple[int, str]:
-    if row.state != "wrong" and (row.is_in_future or row.distant_os_us is not None):
+    if row.state != "wrong" and row.has_fault:
         return _ORDER["differs"], row.name
     return _ORDER[row.state], row.name
 
@@ -163,6 +170,7 @@ def _cells(row: ClockRow) -> dict[str, Any]:
         "key": row.key,
         "name": row.name,
         "state": row.state,
+        "has_fault": row.has_fault,
         "state_text": state_text(row),
         "offset_us": _rounded(row.offset_us),
         "error_us": _rounded(row.error_us),

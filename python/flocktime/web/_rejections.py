@@ -4,13 +4,14 @@ from __future__ import annotations
 
 from collections.abc import Sequence
 from itertools import dropwhile
+from operator import attrgetter
 from typing import Final
 
 from flocktime._common.stats import ClockStats
 from flocktime.flock._split import far_limit_us
 from flocktime.flock.status import FlockStatus
 
-#: The report about a node ends after this many rounds without a rejected timestamp.
+#: The report about a node ends after this many rounds without a rejected timestamp. A peer must also have been heard since.
 _QUIET_ROUNDS: Final = 8
 
 
@@ -24,7 +25,8 @@ class Rejections:
     Attributes:
         nodes: The node ids of the rejected clocks.
         unconfirmed: The node ids that were rejected earlier, and may still be. A client that is rejected more often than
-            a peer is nearly always last in the order, which hides the peer's rejections.
+            a peer is nearly always last in the order, which hides the peer's rejections. If this member's own clock is
+            far from the flock, all its rejections are unconfirmed.
     """
 
     def __init__(self) -> None:
@@ -52,10 +54,12 @@ class Rejections:
             self._proven |= dict.fromkeys(proven, status.round)
         if not (is_with_flock and self._was_with_flock):
             self._proven = {}  # A clock that is behind rejects correct timestamps too.
-        self._proven = _recent(self._proven, status.round)
-        self._possible = _recent(self._possible, status.round)
+        if status.offset_us is not None and status.offset_us > status.max_drift_us:
+            self._possible = {}  # This clock is so far behind that it rejects every peer.
+        self._proven = _recent(self._proven, status)
+        self._possible = _recent(self._possible, status)
         self.nodes = frozenset(self._proven)
-        self.unconfirmed = frozenset(self._possible) - self.nodes if is_with_flock else frozenset()
+        self.unconfirmed = frozenset(self._possible) - self.nodes
         self._stats = stats
         self._epoch = status.epoch
         self._was_with_flock = is_with_flock
@@ -70,5 +74,9 @@ def _rejected_between(before: Sequence[int], after: Sequence[int]) -> Sequence[i
     return moved or after[-1:]
 
 
-def _recent(rounds: dict[int, int], current_round: int) -> dict[int, int]:
-    return {node: at for node, at in rounds.items() if current_round - at <= _QUIET_ROUNDS}
+def _recent(rounds: dict[int, int], status: FlockStatus) -> dict[int, int]:
+    """Return the entries whose report continues. A silent peer cannot be rejected, so its silence does not count."""
+    # A member can be known at several addresses. The address that was heard last overwrites the others.
+    peers = sorted(status.peers, key=attrgetter("silent_rounds"), reverse=True)
+    heard_rounds = {peer.node: status.round - peer.silent_rounds for peer in peers}
+    return {node: at for node, at in rounds.items() if heard_rounds.get(node, status.round) - at <= _QUIET_ROUNDS}

@@ -8,9 +8,9 @@ from typing import Final, Literal
 
 from flocktime._common.quoting import printable
 from flocktime.flock._os_clocks import os_clock_offsets
-from flocktime.flock._problems import distance_text, is_stuck, problems, split_remedy
+from flocktime.flock._problems import SILENT_ROUNDS, distance_text, is_stuck, problems, split_remedy
 from flocktime.flock._split import Split, find_split, has_left_os_clock
-from flocktime.flock.status import FlockStatus
+from flocktime.flock.status import FlockStatus, PeerStatus
 from flocktime.web._clocks import ClockRow, duration, lacks_votes
 
 #: The states of a member that will not continue.
@@ -56,12 +56,12 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow], unconfirmed_nodes: Coll
         del found["split"]
     elif wrong:
         verdict = _about_wrong_clocks(status, wrong, rows, found)
-    elif status.state in ("alone", "monitoring") and all(row.state == "silent" for row in rows[1:]):
+    elif _hears_nobody(status):
         time = "continues at the last known rate" if status.steering else "follows its OS clock"
         verdict = Verdict("unknown", ("This clock, ", rows[0].name, ", hears no other."), f"It {time}.", f"{silence}.")
     elif status.state == "undecided":
         verdict = _undecided(rows)
-    elif lacks_votes(status):
+    elif lacks_votes(status) or _hears_only_monitors(status):
         verdict = _without_votes(rows)
     elif status.state == "joining" or not status.voters:
         reason = "This takes 3 to 20 seconds after the start of a member."
@@ -70,16 +70,41 @@ def judge(status: FlockStatus, rows: Sequence[ClockRow], unconfirmed_nodes: Coll
         verdict = _about_agreeing_clocks(status, rows, found)
     if is_stuck(status) or rejected:  # An operator has to act, even if the headline is about another problem.
         verdict = replace(verdict, tone="wrong")
+    doubts = _doubts(status, rows, unconfirmed_nodes)
+    if verdict.tone == "good" and (doubts or status.wrong):
+        verdict = replace(verdict, tone="unknown")
+    said = ("suspects itself", ("wrong", tuple(suspect.name for suspect in status.wrong))) if wrong else ()
+    warnings = [text for key, text in found.items() if key not in said]
+    return replace(verdict, warnings=(*warnings, *doubts))
+
+
+def _doubts(status: FlockStatus, rows: Sequence[ClockRow], unconfirmed_nodes: Collection[int]) -> list[str]:
+    """The warnings about faults that may or may not have ended."""
+    doubts = []
     unconfirmed_keys = {peer.name for peer in status.peers if peer.node in unconfirmed_nodes}
     if unconfirmed := [row for row in rows if row.key in unconfirmed_keys]:
-        found["unconfirmed"] = (
-            f"this member recently rejected timestamps of {_names(unconfirmed)}, and cannot tell whether it still does. "
-            "Run flocktime status there"
+        doubts.append(
+            f"this member recently rejected timestamps of {_names(unconfirmed)}, and cannot tell whether they are in the "
+            "future now. Run flocktime status there"
         )
-        if verdict.tone == "good":
-            verdict = replace(verdict, tone="unknown")
-    said = ("suspects itself", ("wrong", tuple(suspect.name for suspect in status.wrong))) if wrong else ()
-    return replace(verdict, warnings=tuple(text for key, text in found.items() if key not in said))
+    if remembered := [row for row in rows if row.is_remembered]:
+        doubts.append(f"this member has not heard {_names(remembered)} recently, and shows the last known state")
+    return doubts
+
+
+def _hears_nobody(status: FlockStatus) -> bool:
+    """Whether all peers are silent. The member's state shows that only some rounds later."""
+    if status.state in ("alone", "monitoring"):
+        return not status.peers_heard
+    return not status.voters and not _answering(status)
+
+
+def _hears_only_monitors(status: FlockStatus) -> bool:
+    return not status.voters and all(peer.state == "monitoring" for peer in _answering(status))
+
+
+def _answering(status: FlockStatus) -> list[PeerStatus]:
+    return [peer for peer in status.peers if peer.node is not None and peer.silent_rounds < SILENT_ROUNDS]
 
 
 def _about_wrong_clocks(
@@ -111,7 +136,7 @@ def _about_agreeing_clocks(status: FlockStatus, rows: Sequence[ClockRow], found:
         return _rejected(rejected)
     if distant := [row for row in rows if row.distant_os_us is not None]:
         return _distant_os_clocks(status, distant, rows)
-    return _good(status, rows)
+    return _missing_members(status) or _good(status, rows)
 
 
 def _rejected_peers(rows: Sequence[ClockRow]) -> list[ClockRow]:
@@ -173,7 +198,9 @@ def _distant_os_clocks(status: FlockStatus, distant: Sequence[ClockRow], rows: S
 
 def _rejected(rejected: Sequence[ClockRow]) -> Verdict:
     title = ("The timestamps of ", _names(rejected), " are in the future.")
-    reason = "This member rejects them. Timestamps never go back, so they stay ahead after a clock is corrected."
+    reason = (
+        "This member rejects these timestamps. Timestamps never go back, so they stay ahead after a clock is corrected."
+    )
     hosts = "that host" if len(rejected) == 1 else "those hosts"
     return Verdict("wrong", title, reason, f"Run flocktime status on {hosts}. {_RUNBOOK}")
 
@@ -231,21 +258,37 @@ def _distance(rows: Sequence[ClockRow]) -> str:
     return duration(max(1.0, max(offsets) - min(offsets)))
 
 
+def _missing_members(status: FlockStatus) -> Verdict | None:
+    """The verdict if at least a third of the members are down. Peers that are not polled count for neither side."""
+    missing = sum(not peer.is_heard and peer.unanswered_rounds >= SILENT_ROUNDS for peer in status.peers)
+    total = missing + status.peers_heard + 1
+    if 3 * missing < total:
+        return None
+    title = f"{missing} of {total} members {'does' if missing == 1 else 'do'} not answer."
+    reason = "The remaining clocks agree, but they may be too few to outvote a wrong clock."
+    remedy = "Start the missing members, and check the network. If they are retired, remove them from the peers."
+    return Verdict("unknown", (title, "", ""), reason, remedy)
+
+
 def _good(status: FlockStatus, rows: Sequence[ClockRow]) -> Verdict:
     count = len(_agreeing(rows))
     title = f"{'All ' * (count == len(rows))}{count} clocks agree."
-    for state, text in (("no vote", "without a vote"), ("silent", "not heard")):
+    for state, text in (("cannot tell", "in doubt"), ("no vote", "without a vote"), ("silent", "not heard")):
         if number := sum(row.state == state for row in rows):
             title += f" {number} {text}."
     reason = _closeness(rows)
     os_offsets = os_clock_offsets(status)
     if len(os_offsets) > 1:
         reason += f" The OS clocks are within {duration(max(1.0, *map(abs, os_offsets.values())))} of the flock."
+    if left_out := sum(row.state == "not polled" for row in rows):
+        reason += (
+            f" In a large flock, a member polls its peers in turn, so {left_out} more cannot be compared right now."
+        )
     return Verdict("good", (title, "", ""), reason)
 
 
 def _agreeing(rows: Sequence[ClockRow]) -> list[ClockRow]:
-    return [row for row in rows if row.state == "agrees"]
+    return [row for row in rows if row.state == "agrees" and not row.is_remembered]
 
 
 def _others(rows: Sequence[ClockRow]) -> str:

@@ -10,6 +10,7 @@ const PANES = 4000; // windows that the filter searches
 const BARS = 40; // windows in a picture
 const ROWS = 20; // in each table
 const REDRAW_MS = 250;
+const DIGITS = 12; // significant digits of a result that is no integer
 const RETRY_MS = 3000; // after the server has refused the request
 
 let panes = new Map(); // by key and window
@@ -17,7 +18,7 @@ const list = [];
 let characters = 0; // in the list
 let eventRows = new Map(); // the visible rows, by their entry in the list
 let position; // the id of the last message
-let began = ""; // the date and time of the first message, before which the page knows nothing
+let began = ""; // the position of the first message in words, before which the page knows nothing
 let reached = ""; // the time of the last message
 let gaps = 0;
 let latestGap = ""; // where it is, in words
@@ -27,6 +28,13 @@ let areKeysMissing = false; // because of the limit
 
 /** The date and time of a timestamp. The id zero, which belongs to an empty feed, has no time. */
 const dateTime = (stamp) => (fields(stamp).physicalUs === 0 ? "" : stamp.slice(6, 32).replace("T", " "));
+
+/** The position of a message, without rounding. Earlier events of the same microsecond may have been evicted. */
+function exactPosition(stamp, type) {
+  const { logical } = fields(stamp);
+  // The counter of a watermark is only a part of its checksum.
+  return logical && type !== "watermark" ? `${dateTime(stamp)}, counter ${logical}` : dateTime(stamp);
+}
 
 /** Fill the section with events until the page is closed. `pauseSign` is visible wherever the user has scrolled. */
 export function showEvents(section, pauseSign) {
@@ -43,6 +51,7 @@ export function showEvents(section, pauseSign) {
 
   let isPaused = false;
   let isFilterChanged = false;
+  let shown = snapshot(); // During a pause, the filter searches only what had arrived before it.
   filter.oninput = () => { isFilterChanged = true; };
   pause.onclick = () => {
     isPaused = !isPaused;
@@ -56,39 +65,46 @@ export function showEvents(section, pauseSign) {
     else if ([results, more, rows, note].some(isSelected)) reason = "The events are paused while you select text.";
     say(pauseSign, reason);
     if (gaps && note.textContent.startsWith("Complete")) say(note, ""); // also during a pause
-    if (isFilterChanged || (isChanged && !reason)) {
-      isChanged = isFilterChanged = false;
-      drawEvents(rows, note, filter.value);
-      drawWindows(results, more, filter.value);
+    const hasNews = isChanged && !reason;
+    if (hasNews) {
+      shown = snapshot();
+      isChanged = false;
+    }
+    if (hasNews || isFilterChanged) {
+      isFilterChanged = false;
+      drawEvents(shown, rows, note, filter.value);
+      drawWindows(shown, results, more, filter.value);
     }
   }, REDRAW_MS);
   follow();
 }
+
+const snapshot = () => ({ entries: [...list], windows: [...panes.values()], until: reached });
 
 function gapWarning() {
   if (!gaps) return "";
   return `Events may be missing. The feed has reported ${gaps === 1 ? "a gap" : `${gaps} gaps, the latest`} ${latestGap}.`;
 }
 
-function drawEvents(rows, note, typed) {
+function drawEvents({ entries, until }, rows, note, typed) {
   const isWanted = matcher(typed);
-  const found = list.filter(({ content }) => isWanted(content));
+  const found = entries.filter(({ content }) => isWanted(content));
   eventRows = new Map(found.slice(-ROWS).map((entry) => [entry, eventRows.get(entry) ?? eventRow(entry)]));
   arrange(rows, [...eventRows.values()]);
 
   const sentences = [];
-  if (!reached) sentences.push("Waiting for events.");
-  else if (gaps) sentences.push(`Received up to ${reached} UTC, with ${gaps === 1 ? "a gap" : "gaps"}.`);
-  else sentences.push(`Complete up to ${reached} UTC, starting at ${began}.`);
-  const since = list.find(({ time }) => time)?.time;
-  if (typed && since) sentences.push(`The filter finds ${found.length} of the ${list.length} rows since ${since}.`);
+  if (!until) sentences.push("Waiting for events.");
+  else if (gaps) sentences.push(`Received up to ${until} UTC, with ${gaps === 1 ? "a gap" : "gaps"}.`);
+  else sentences.push(`Complete up to ${until} UTC, starting at ${began}. This covers what the service has published.`);
+  const since = entries.find(({ time }) => time)?.time;
+  if (typed && since) sentences.push(`The filter finds ${found.length} of the ${entries.length} rows since ${since}.`);
   if (found.length > ROWS) sentences.push(`Only the latest ${ROWS} are shown.`);
   say(note, sentences.join(" "));
 }
 
-function drawWindows(results, more, typed) {
+function drawWindows({ windows }, results, more, typed) {
   const isWanted = matcher(typed);
-  const all = series().filter(({ label }) => isWanted(label));
+  const all = series(windows).filter(({ label }) => isWanted(label));
   const shown = all.slice(0, ROWS).sort((one, other) => (one.label < other.label ? -1 : 1));
   results.replaceChildren(...shown.map(seriesRow));
   const hidden = all.length > ROWS ? `${all.length - ROWS} more rows have smaller results. The field below finds them. ` : "";
@@ -117,8 +133,8 @@ async function follow() {
 function take({ stamp, type, data }) {
   const at = dateTime(stamp);
   position = stamp;
-  began ||= at.slice(0, 19);
-  reached = at.slice(11, 19);
+  began ||= exactPosition(stamp, type);
+  reached = at.slice(11);
   connectionProblem = "";
   isChanged = true;
   if (type === "gap") {
@@ -166,9 +182,9 @@ function eventRow({ time, type, content }) {
 const byStart = ({ start: one }, { start: other }) => (one === other ? 0 : one < other ? -1 : 1);
 
 /** The results of all windows, by key and name, in the order of their windows. Keys with great results come first. */
-function series() {
+function series(windows) {
   const [found, counts] = [new Map(), new Map()];
-  for (const { series, label, weight, start, kind, value } of panes.values()) {
+  for (const { series, label, weight, start, kind, value } of windows) {
     for (const [name, result] of value) {
       if (!found.has(series + name)) {
         found.set(series + name, { label: label + name, series, weight: 0, results: [] });
@@ -186,6 +202,13 @@ function series() {
   return [...found.values()].sort((one, other) => other.weight - one.weight);
 }
 
+/** A result as it was published, or with a mark if it is rounded. */
+function resultText(result) {
+  if (typeof result === "string" || Number.isInteger(result)) return result;
+  const rounded = +result.toPrecision(DIGITS);
+  return rounded === result ? result : `≈${rounded}`;
+}
+
 function seriesRow({ label, results }) {
   const shown = results.slice(-BARS);
   const most = Math.max(...shown.map(({ result }) => Math.abs(result) || 0));
@@ -194,12 +217,11 @@ function seriesRow({ label, results }) {
     return svg("rect", { x: 2 * (BARS - shown.length + i), y: 12 - height, width: 1.5, height });
   });
   const { start, kind, result } = shown.at(-1);
-  const rounded = Number.isInteger(result) || typeof result === "string" ? result : +result.toPrecision(6);
   const time = String(start).replace(/.*T(.{8}).*/, "$1");
   const state = { early: ", not complete", late: ", corrected" }[kind] ?? "";
   return html("tr", {},
     cell("", label),
     html("td", { className: "wide" }, svg("svg", { viewBox: `0 0 ${2 * BARS} 12`, "aria-hidden": true }, ...bars)),
-    cell("", rounded),
+    cell("", resultText(result)),
     cell("time", time + state));
 }

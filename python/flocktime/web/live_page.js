@@ -44,7 +44,7 @@ async function poll() {
   document.documentElement.classList.toggle("stale", isSilent);
   if (isSilent) { // the only judgement that the server cannot make
     setTitle("unknown", "", latest?.name ?? "The server", " does not answer.");
-    say(find("clocks-paused"), "");
+    say(find("clocks-paused"), "The server does not answer. All values are out of date."); // The headline may be off screen.
     say(find("reason"), latest ? `${answer} The values are from ${utc(latest.time)} UTC.` : answer);
     say(find("remedy"), "Check that its process runs, and the network.");
   }
@@ -112,7 +112,8 @@ function showTable(clocks) {
   clocks.forEach((clock, i) => {
     const row = table.rows[i];
     const [name, offset, error, picture, state] = row.cells;
-    row.className = clock.state;
+    row.className = clock.state.replace(" ", "-");
+    row.classList.toggle("fault", clock.has_fault);
     say(name.firstChild, clock.key ? clock.name : `${clock.name} (this one)`);
     name.firstChild.ariaPressed = clock.key === selected;
     say(offset, clock.offset);
@@ -198,6 +199,7 @@ function draw() {
       drawn.push(svg("text", { class: "label", x: width - right - 4, y: at, "text-anchor": "end" }, `${name} ${offset}`));
     }
   }
+  chart.style.setProperty("--bands", lines.length);
   chart.replaceChildren(...drawn);
 }
 
