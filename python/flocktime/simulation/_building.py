@@ -34,3 +34,8 @@ def scenario(
         is_large=is_large,
         group=group,
     )
+
+
+def fault(members: dict[str, Any], kind: Any, **when: float) -> dict[str, Any]:
+    """An entry of a scenario's ``faults``. ``when`` contains ``from_s`` and ``to_s``."""
+    return {"members": members, "kind": kind, **when}

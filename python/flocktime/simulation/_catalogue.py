@@ -6,7 +6,7 @@ from collections.abc import Mapping
 from typing import Any, Final
 
 from flocktime._common.arguments import similar
-from flocktime.simulation import _real_time
+from flocktime.simulation import _no_harm, _real_time
 from flocktime.simulation._building import scenario
 from flocktime.simulation._limits import (
     EVERYWHERE,
@@ -401,4 +401,4 @@ for _name, _description, _to_s, _fields in (
         **_fields,
     )
 
-CATALOGUE.update({each.name: each for each in _real_time.SCENARIOS})
+CATALOGUE.update({each.name: each for each in (*_real_time.SCENARIOS, *_no_harm.SCENARIOS)})

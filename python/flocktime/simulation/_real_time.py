@@ -9,7 +9,7 @@ from __future__ import annotations
 from collections.abc import Iterator
 from typing import Any, Final
 
-from flocktime.simulation._building import scenario
+from flocktime.simulation._building import fault, scenario
 from flocktime.simulation._limits import SAFETY, SKEW, count, number, settled_after, skew, utc_error_ms
 from flocktime.simulation._scenario import Limit, Run, Scenario
 from flocktime.simulation.outcome import Sample
@@ -30,13 +30,9 @@ _LEARNING_S: Final = 900
 _RIGHT_MS: Final = 10
 
 
-def _fault(members: dict[str, Any], kind: Any, **when: float) -> dict[str, Any]:
-    return {"members": members, "kind": kind, **when}
-
-
 def _shift(offset_s: float, members: dict[str, Any] | None = None, **when: float) -> dict[str, Any]:
     """The time service moves these OS clocks, by default all."""
-    return _fault(members or {"share": 1}, {"os_shift": {"offset_s": offset_s}}, **when)
+    return fault(members or {"share": 1}, {"os_shift": {"offset_s": offset_s}}, **when)
 
 
 def _started_off(offset_s: float) -> dict[str, Any]:
@@ -189,31 +185,11 @@ def _stepping() -> Iterator[Scenario]:
             nodes=nodes,
             faults=[_started_off(-120)],
         )
-    yield stepping(
-        "sleep",
-        "the machine of 4 members sleeps for an hour",
-        _right_after(1200 + _HOUR_S, 4, 60),
-        _NONE_REFUSED,
-        nodes=4,
-        seconds=1800 + _HOUR_S,
-        clocks={**_ORDINARY, "on_one_host": 4},
-        traffic={"messages_per_s": 1},
-        faults=[_fault({"share": 1}, {"sleep": {"for_s": _HOUR_S}}, from_s=1200)],
-    )
-    yield stepping(
-        "sleep-apart",
-        "3 machines sleep for 5, 6 and 7 minutes",
-        _right_after(620, 3, 120),
-        _REFUSED,
-        nodes=3,
-        seconds=1200,
-        faults=[_fault({"list": [at]}, {"sleep": {"for_s": 300 + 60 * at}}, from_s=200) for at in range(3)],
-    )
     # To the flock, this looks like a pause of all machines. Frozen members would count as faulty, and would not be measured.
     falls_behind = _shift(-30, to_s=600)
     for name, down_s in (("deployments", 3), ("slow-deployments", 25)):
         restarts = [
-            _fault({"list": [member]}, "restart", from_s=at_s + 60 * member, to_s=at_s + 60 * member + down_s)
+            fault({"list": [member]}, "restart", from_s=at_s + 60 * member, to_s=at_s + 60 * member + down_s)
             for at_s in range(900, 2000, 360)
             for member in range(3)
         ]
@@ -227,7 +203,7 @@ def _stepping() -> Iterator[Scenario]:
             traffic={"messages_per_s": 1},
             faults=[falls_behind, *restarts],
         )
-    order = _fault({"first": 1}, "move", from_s=400)
+    order = fault({"first": 1}, "move", from_s=400)
     for name, offset_s, epochs in (("forward", -3 * _HOUR_S, 0), ("back", 3 * _HOUR_S, 1)):
         yield stepping(
             f"move-{name}",
@@ -294,7 +270,7 @@ def _wrong_references() -> Iterator[Scenario]:
         seconds=_HOUR_S,
         faults=[_started_off(1), _shift(3 * _HOUR_S, from_s=125, to_s=135)],
     )
-    down = _fault({"first": 1}, "restart", from_s=400, to_s=520)
+    down = fault({"first": 1}, "restart", from_s=400, to_s=520)
     yield surviving(
         "half-wrong", "2 of 4 are an hour ahead, and a right one is down for 120 s", nodes=4, faults=[wrong(2), down]
     )
@@ -303,7 +279,7 @@ def _wrong_references() -> Iterator[Scenario]:
         "one wrong host has 3 of 4 members, and the right one is down for 120 s",
         nodes=4,
         clocks={**_ORDINARY, "on_one_host": 3},
-        faults=[_shift(_HOUR_S, {"first": 3}, from_s=200), _fault({"last": 1}, "pause", from_s=400, to_s=520)],
+        faults=[_shift(_HOUR_S, {"first": 3}, from_s=200), fault({"last": 1}, "pause", from_s=400, to_s=520)],
     )
     yield surviving(
         "shared-host",
@@ -329,7 +305,7 @@ def _wrong_references() -> Iterator[Scenario]:
         nodes=6,
         seconds=2400,
         clocks={**_UNKEPT, "ntp_members": 1, "offset_sd_ms": 20},
-        faults=[_shift(3, {"last": 5}, from_s=200), _fault({"first": 1}, "restart", from_s=600, to_s=780)],
+        faults=[_shift(3, {"last": 5}, from_s=200), fault({"first": 1}, "restart", from_s=600, to_s=780)],
     )
     yield surviving(
         "wrong-anchors",
@@ -344,15 +320,15 @@ def _wrong_references() -> Iterator[Scenario]:
             f"{faulty} of {nodes} announce steps of a day",
             nodes=nodes,
             seconds=900,
-            faults=[_fault({"last": faulty}, {"propose": {"offset_s": 24 * _HOUR_S}}, from_s=100)],
+            faults=[fault({"last": faulty}, {"propose": {"offset_s": 24 * _HOUR_S}}, from_s=100)],
         )
     yield surviving(
         "false-os-clocks",
         "5 of 16 claim OS clocks that are an hour off",
         nodes=16,
-        faults=[_fault({"last": 5}, {"os_lie": {"offset_s": _HOUR_S}}, from_s=100)],
+        faults=[fault({"last": 5}, {"os_lie": {"offset_s": _HOUR_S}}, from_s=100)],
     )
-    pause = _fault({"last": 1}, "pause", from_s=600, to_s=660)
+    pause = fault({"last": 1}, "pause", from_s=600, to_s=660)
     partition = {"from_s": 600, "to_s": 900, "members": {"last": 1}}
     for name, description, fields in (
         ("pause-in-slew", "is paused for 60 s", {"faults": [_started_off(1), pause]}),

@@ -99,6 +99,12 @@ impl Discipline {
         Self { h0_ns: h_ns, l0_ns: self.at(h_ns), y, s, u, slew_ns }
     }
 
+    /// Returns the same line, `by_ns` nanoseconds further ahead.
+    #[must_use]
+    pub fn moved(&self, by_ns: i64) -> Self {
+        Self { l0_ns: self.l0_ns.saturating_add(by_ns), ..*self }
+    }
+
     /// Encodes the fields in declaration order. Floating-point numbers are stored as their bit patterns.
     pub fn to_words(self) -> [u64; Self::WORDS] {
         let Self { h0_ns, l0_ns, y, s, u, slew_ns } = self;

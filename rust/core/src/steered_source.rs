@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 
+use crate::before_sleep::BeforeSleep;
 use crate::discipline::Discipline;
 use crate::fork;
 use crate::interval::{BoundSource, BoundedReading, DRIFT_PPB, ErrorBound, grown};
@@ -32,6 +33,9 @@ pub struct Guidance {
     pub error_ns: Option<u64>,
     /// Whether the error bound was extrapolated from an earlier round.
     pub holdover: bool,
+    /// What [`Guidance::after_sleep`] needs. `None` if the discipline does not depend on the oscillator, or if the publisher is
+    /// older than 0.16.0.
+    pub before_sleep: Option<BeforeSleep>,
 }
 
 const IN_FORCE: u64 = 1;
@@ -52,7 +56,8 @@ impl Guidance {
     pub fn to_words(&self) -> [u64; Self::WORDS] {
         let [h0, l0, y, s, u, slew] = self.discipline.to_words();
         let named = [(self.in_force, IN_FORCE), (self.refuse, REFUSE), (self.holdover, HOLDOVER)];
-        let flags = named.iter().map(|&(set, flag)| u64::from(set) * flag).sum();
+        let flags: u64 = named.iter().map(|&(set, flag)| u64::from(set) * flag).sum();
+        let flags = flags | self.before_sleep.map_or(0, BeforeSleep::to_flags);
         [h0, l0, y, s, u, slew, flags, self.limit_word(), self.error_ns.unwrap_or(NONE)]
     }
 
@@ -76,7 +81,26 @@ impl Guidance {
             refuse: flags & REFUSE != 0,
             error_ns: given(error_ns),
             holdover: flags & HOLDOVER != 0,
+            before_sleep: BeforeSleep::from_flags(flags),
         }
+    }
+
+    /// Returns this guidance with the time that its discipline has missed, if the machine was suspended since it was published.
+    /// The error bound is then unknown. `h_ns` is the oscillator's time now, and `os` reads the OS clock.
+    ///
+    /// # Errors
+    ///
+    /// [`SourceFailed`] if the machine was suspended, and `os` fails.
+    #[inline]
+    pub fn after_sleep(mut self, h_ns: u64, os: &(impl TimeSource + ?Sized)) -> Result<Self, SourceFailed> {
+        if let Some(before) = self.before_sleep
+            && let Some(slept_ns) = before.slept_since_ns(os.slept_ns())
+        {
+            let os_ahead_ns = os.wall_ns()?.saturating_sub(self.discipline.at(h_ns));
+            self.discipline = self.discipline.moved(before.jump_ns(slept_ns, os_ahead_ns));
+            self.error_ns = None;
+        }
+        Ok(self)
     }
 
     /// Returns the error bound against UTC at the moment when the oscillator reads `h_ns`.
@@ -248,6 +272,13 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> SteeredSource<S, G> {
         &self.base
     }
 
+    /// Returns the guidance to follow now, and the oscillator's time. See [`GuidanceSource::guidance`].
+    #[inline]
+    fn guidance(&self) -> Result<Option<(Guidance, u64)>, SourceFailed> {
+        let Some((guidance, raw_ns)) = self.steering.guidance(&self.base)? else { return Ok(None) };
+        Ok(Some((guidance.after_sleep(raw_ns, &self.base)?, raw_ns)))
+    }
+
     /// Returns a reading with the flock's error bound. If no guidance is in force or the flock has no bound, returns the base's
     /// reading without a bound.
     ///
@@ -255,7 +286,7 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> SteeredSource<S, G> {
     ///
     /// [`SourceFailed`] if the base cannot be read. Unlike `wall_ns`, this method ignores [`Guidance::refuse`].
     pub fn bounded_reading(&self) -> Result<BoundedReading, SourceFailed> {
-        if let Ok(Some((guidance, raw_ns))) = self.steering.guidance(&self.base)
+        if let Ok(Some((guidance, raw_ns))) = self.guidance()
             && let Some(bound) = guidance.bound_at(raw_ns)
         {
             return Ok(BoundedReading { wall_ns: guidance.discipline.at(raw_ns), bound: Some(bound) });
@@ -266,14 +297,14 @@ impl<S: TimeSource, G: GuidanceSource + ?Sized> SteeredSource<S, G> {
 
 impl<S: TimeSource, G: GuidanceSource + ?Sized> TimeSource for SteeredSource<S, G> {
     fn wall_ns(&self) -> Result<i64, SourceFailed> {
-        match self.steering.guidance(&self.base)? {
+        match self.guidance()? {
             Some((guidance, raw_ns)) => Ok(guidance.discipline.at(raw_ns)),
             None => self.base.wall_ns(),
         }
     }
 
     fn reading(&self) -> Result<Reading, SourceFailed> {
-        match self.steering.guidance(&self.base)? {
+        match self.guidance()? {
             Some((Guidance { discipline, .. }, raw_ns)) => Ok(Reading {
                 wall_ns: discipline.at(raw_ns),
                 slope: discipline.slope_at(raw_ns),

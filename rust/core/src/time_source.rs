@@ -72,6 +72,13 @@ pub trait TimeSource: Send + Sync {
         self.monotonic_ns()
     }
 
+    /// Returns how long the oscillator has stood still since boot because the machine was suspended, in nanoseconds. The result
+    /// is too small if the thread is interrupted during the call. Only a simulated machine overrides this method.
+    #[inline]
+    fn slept_ns(&self) -> u64 {
+        slept_ns()
+    }
+
     /// Returns the wall time and the rate at which it advances.
     ///
     /// # Errors
@@ -103,6 +110,15 @@ pub trait TimeSource: Send + Sync {
     /// Notifies the source that a clock has adapted to running in a forked child. This normally happens when the child first uses
     /// the clock. Several threads may call this method. An implementation may use the clock during the call.
     fn entered_child(&self) {}
+}
+
+#[cfg(any(target_os = "linux", target_os = "android"))]
+use platform::slept_ns;
+
+/// Other systems do not report a suspend.
+#[cfg(not(any(target_os = "linux", target_os = "android")))]
+fn slept_ns() -> u64 {
+    0
 }
 
 /// The wall clock and the monotonic clocks of the operating system.

@@ -5,7 +5,7 @@ use std::thread;
 
 use flocktime_core::merge::Policies;
 use flocktime_core::{
-    BoundedReading, Clock, ClockError, Config, Discipline, Guidance, ManualSource, OsSource, SourceFailed,
+    BeforeSleep, BoundedReading, Clock, ClockError, Config, Discipline, Guidance, ManualSource, OsSource, SourceFailed,
     SteeredSource, Steering, TimeSource, Timestamp, fork,
 };
 
@@ -39,7 +39,9 @@ fn guidance_is_read_as_published() {
             let discipline = Discipline { h0_ns: 1, l0_ns: -2, y: 3e-4, s: -0.05, u: 6e-6, slew_ns: 7 };
             let (error_ns, holdover) = (limit_us.map(|limit_us| 3 * limit_us), refuse);
             let raises_limit = in_force && limit_us.is_some();
-            let guidance = Guidance { discipline, in_force, limit_us, raises_limit, refuse, error_ns, holdover };
+            let before_sleep = limit_us.map(|us| BeforeSleep::new(us << 40, if refuse { i64::MAX } else { 0 }));
+            let guidance =
+                Guidance { discipline, in_force, limit_us, raises_limit, refuse, error_ns, holdover, before_sleep };
             assert!(steering.publish(&guidance));
             assert_eq!(steering.guidance(), guidance);
         }

@@ -197,12 +197,12 @@ impl Computer {
         self.paused_until_ns = self.paused_until_ns.max(until_ns);
     }
 
-    /// Suspends the machine for this time.
-    pub(crate) fn sleep(&mut self, true_ns: i64, for_ns: i64) {
+    /// Suspends the machine for this time. The kernel's report of the sleep has this error.
+    pub(crate) fn sleep(&mut self, true_ns: i64, for_ns: i64, report_error_ns: i64) {
         self.oscillator.freeze(true_ns, for_ns);
         self.os_clock.sleep(for_ns);
         self.pause_until(true_ns + for_ns);
-        self.slept_ns += for_ns.unsigned_abs();
+        self.slept_ns += (for_ns + report_error_ns).max(0).unsigned_abs();
     }
 
     /// The oscillator and the OS clock.

@@ -12,15 +12,27 @@ use crate::random::Stream;
 
 /// The readings of a computer at the present instant. Clones share them.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Readings(Arc<(AtomicU64, AtomicI64)>);
+pub(crate) struct Readings(Arc<SharedReadings>);
+
+#[derive(Debug, Default)]
+#[allow(clippy::struct_field_names, reason = "the unit stands last in every name")]
+struct SharedReadings {
+    raw_ns: AtomicU64,
+    wall_ns: AtomicI64,
+    slept_ns: AtomicU64,
+}
 
 impl TimeSource for Readings {
     fn wall_ns(&self) -> Result<i64, SourceFailed> {
-        Ok(self.0.1.load(Ordering::Relaxed))
+        Ok(self.0.wall_ns.load(Ordering::Relaxed))
     }
 
     fn monotonic_ns(&self) -> u64 {
-        self.0.0.load(Ordering::Relaxed)
+        self.0.raw_ns.load(Ordering::Relaxed)
+    }
+
+    fn slept_ns(&self) -> u64 {
+        self.0.slept_ns.load(Ordering::Relaxed)
     }
 }
 
@@ -77,8 +89,9 @@ impl Environment {
 
     /// Moves to another instant.
     pub(crate) fn set(&self, (raw_ns, os): (u64, OsTime), expected_ns: Option<i64>) {
-        self.readings.0.0.store(raw_ns, Ordering::Relaxed);
-        self.readings.0.1.store(os.wall_ns, Ordering::Relaxed);
+        self.readings.0.raw_ns.store(raw_ns, Ordering::Relaxed);
+        self.readings.0.wall_ns.store(os.wall_ns, Ordering::Relaxed);
+        self.readings.0.slept_ns.store(os.slept_ns, Ordering::Relaxed);
         self.os.set(os);
         self.expected_ns.set(expected_ns);
     }

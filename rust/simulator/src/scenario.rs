@@ -299,8 +299,13 @@ pub(crate) enum Kind {
     OsShift { offset_s: f64 },
     /// The OS clock runs faster by this, as in a leap smear. It keeps what it has gained.
     OsSlew { ppm: f64 },
-    /// The machine is suspended: its process and its oscillator stop, and its OS clock counts the time.
-    Sleep { for_s: f64 },
+    /// The machine is suspended: its process and its oscillator stop, and its OS clock counts the time. The kernel reports a
+    /// sleep that is too long by `report_error_s`.
+    Sleep {
+        for_s: f64,
+        #[serde(default)]
+        report_error_s: f64,
+    },
     /// No fault: an operator orders this member to move the flock to its reference.
     Move,
     /// The OS clock is set to a wrong time, and back at the end. The oscillator is not affected.

@@ -1,7 +1,8 @@
 """Random histories of deployments, while a time service keeps every OS clock right.
 
-Members start, stop, crash, are replaced and are cut off by firewalls, over several simulated hours. Each history runs twice: with
-a flock, and with plain OS clocks. Its *excess* is how much further from true time the worst timestamp is with the flock.
+Members start, stop, crash, are replaced and are cut off by firewalls, over several simulated hours. The network is local, or
+has up to 10 ms of jitter. Each history runs twice: with a flock, and with plain OS clocks. Its *excess* is how much further from
+true time the worst timestamp is with the flock.
 
 The simulator keeps stopped members in the list of peers, as a fixed list does. It has no host pages.
 """
@@ -56,6 +57,8 @@ class Deployment:
                 event()
             else:
                 self._scale()
+        jitter = {"jitter": {"base_us": random.randint(5_000, 30_000), "mean_us": random.randint(2_000, 10_000)}}
+        self._delay = random.choice(["lan", jitter])
 
     def scenario(self) -> dict:
         """The history as input for ``simulate``."""
@@ -67,6 +70,7 @@ class Deployment:
             "sample_every_s": 10,
             "boot_within_s": 0.001,
             "clocks": self._clocks,
+            "network": {"delay": self._delay},
             "traffic": {"messages_per_s": 0.1},
             "gossip": {"view": self._view, "fanout": min(self._view, 4), "signed": False},  # Signatures only cost time.
             "faults": self._outages + for_good,

@@ -52,6 +52,8 @@ def test_the_simulator_accepts_every_scenario(name: str) -> None:
     "name",
     ["loopback", "runaway-4", "crash-loop-4", "boot-2051-4", "set-2051-4", "two", "three"]
     + ["hour-ahead", "set-ahead", "jump-ahead", "deployments", "slow-deployments"]
+    + ["jitter", "jitter-pairs", "jitter-shrink", "jitter-peak"]
+    + ["sleep", "sleep-apart", "sleep-misreported", "sleep-wrong-clock"]
     + ["two-2051", "three-2051", "two-and-two", "frozen", "cut-off", "pause", "restart", "overlay-6"],
 )
 def test_small_scenarios_pass(name: str) -> None:
@@ -61,11 +63,9 @@ def test_small_scenarios_pass(name: str) -> None:
     assert missed(scenario, *runs) == [], f"flocktime sim --scenario {name} --seeds 2"
 
 
-@pytest.mark.parametrize(
-    ("name", "from_s", "to_s"), [("sleep-apart", 560, 650), ("deployments", 903, 1060), ("slow-deployments", 925, 1080)]
-)
+@pytest.mark.parametrize(("name", "from_s", "to_s"), [("deployments", 903, 1060), ("slow-deployments", 925, 1080)])
 def test_known_refusals_between_right_os_clocks(name: str, from_s: int, to_s: int) -> None:
-    """After a suspend, or a restart in a flock that is behind, members reject messages. The totals contain all of them."""
+    """After a restart in a flock that is behind, members reject messages. The totals contain all of them."""
     outcome = find_scenario(name).run(1).outcome
     refusing = [sample for sample in outcome.series if sample.refused]
     assert all(from_s <= sample.t_s <= to_s for sample in refusing)

@@ -4,6 +4,8 @@
 
 from __future__ import annotations
 
+from statistics import mean
+
 import pytest
 
 from flocktime.simulation import simulate
@@ -71,3 +73,17 @@ def test_halves_stay_closer_than_their_os_clocks(clocks, age_s) -> None:
     for seed in range(3):
         samples = simulate(scenario, seed).series
         assert max(sample.gap_ns for sample in samples if sample.gap_ns and sample.t_s > age_s) < 2e6, seed
+
+
+@pytest.mark.parametrize("offset_s", [-3600, 3600])
+def test_a_wrong_os_clock_does_not_pull_its_member_on_a_jittery_network(offset_s) -> None:
+    """The member stays with its peers, although its OS clock is beyond all others."""
+    scenario = {
+        "nodes": 4,
+        "seconds": 120,
+        "network": {"delay": {"jitter": {"base_us": 15_000, "mean_us": 8_000}}},
+        "clocks": {"kept_right": True, "ntp_sd_ms": 0.25},
+        "faults": [shifted([0], offset_s, from_s=20)],
+    }
+    runs = [[member.timestamp_offset_us for member in simulate(scenario, seed).members] for seed in range(20)]
+    assert abs(mean(wrong_us - mean(others_us) for wrong_us, *others_us in runs)) < 500

@@ -4,6 +4,14 @@ use rustix::time::{ClockId, clock_gettime};
 
 use super::{OsSource, SourceFailed, TimeSource};
 
+/// See [`TimeSource::slept_ns`].
+#[cfg(any(target_os = "linux", target_os = "android"))]
+#[inline]
+pub(super) fn slept_ns() -> u64 {
+    let time = clock_gettime(ClockId::Boottime);
+    (time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64).saturating_sub(OsSource.monotonic_ns())
+}
+
 impl TimeSource for OsSource {
     #[inline]
     fn wall_ns(&self) -> Result<i64, SourceFailed> {

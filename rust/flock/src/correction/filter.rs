@@ -18,7 +18,7 @@ const LONGEST_NS: u64 = SHORTEST_NS << 5;
 const WINDOW_NS: u64 = STRETCHES as u64 * LONGEST_NS;
 /// A measured rate is ignored if its error exceeds this limit. The limit is generous, because the member averages the rates of
 /// its voters and excludes outliers. With many voters, that mean is normally more accurate than a single rate.
-const USABLE_RATE_ERROR: f64 = 20e-6;
+pub(crate) const USABLE_RATE_ERROR: f64 = 20e-6;
 /// The allowance for frequency wander, which is the natural variation of an oscillator's rate: 0.15 ppm.
 const WANDER: f64 = 0.15e-6;
 /// A safety margin for detecting oscillator jumps, in nanoseconds. To count as a jump, the offset must change by more than the

@@ -21,6 +21,7 @@ mod step;
 mod tuning;
 mod utc;
 
+pub(crate) use filter::USABLE_RATE_ERROR;
 pub use filter::{Exchange, PeerFilter, Rate, Sample};
 pub use os_clocks::OsClocks;
 pub use reference::{Anchors, CONFIRM_NS, Consensus, FAR_NS, HostClock, Reference};

@@ -17,8 +17,6 @@ pub(super) struct MemberHost {
     /// The error bound of the operating system's clock, as of the latest round. To ask for it takes a system call, so the member's
     /// thread does that before it locks the machine.
     pub(super) error_ns: Option<u64>,
-    /// See [`OsTime::slept_ns`]. The member's thread reads it in each round too.
-    pub(super) slept_ns: u64,
     /// Raw and wall time at the start. If `base` fails, time continues from there.
     start: (u64, i64),
     /// A forked child has no member, so it never uses this.
@@ -28,7 +26,7 @@ pub(super) struct MemberHost {
 impl MemberHost {
     pub(super) fn new(base: Arc<dyn TimeSource>, wall_ns: i64) -> Self {
         let start = (base.raw_ns(), wall_ns);
-        Self { base, clock: None, error_ns: None, slept_ns: slept_ns(), start, random: RefCell::default() }
+        Self { base, clock: None, error_ns: None, start, random: RefCell::default() }
     }
 }
 
@@ -38,12 +36,13 @@ impl Host for MemberHost {
     }
 
     fn os(&self) -> OsTime {
+        let slept_ns = self.base.slept_ns();
         if let Ok(wall_ns) = self.base.wall_ns() {
-            return OsTime { wall_ns, error_ns: self.error_ns, slept_ns: self.slept_ns };
+            return OsTime { wall_ns, error_ns: self.error_ns, slept_ns };
         }
         let (start_ns, wall_ns) = self.start;
         let since_ns = self.base.raw_ns().saturating_sub(start_ns);
-        OsTime { wall_ns: wall_ns.saturating_add_unsigned(since_ns), ..OsTime::default() }
+        OsTime { wall_ns: wall_ns.saturating_add_unsigned(since_ns), error_ns: None, slept_ns }
     }
 
     /// # Panics
@@ -72,20 +71,6 @@ impl Host for MemberHost {
             clock.begin_epoch(earliest);
         }
     }
-}
-
-/// How long this machine has been suspended since it started, nanoseconds.
-#[cfg(any(target_os = "linux", target_os = "android"))]
-pub(super) fn slept_ns() -> u64 {
-    use rustix::time::{ClockId, clock_gettime};
-    let time = clock_gettime(ClockId::Boottime);
-    (time.tv_sec as u64 * 1_000_000_000 + time.tv_nsec as u64).saturating_sub(OsSource.monotonic_ns())
-}
-
-/// Other systems do not tell.
-#[cfg(not(any(target_os = "linux", target_os = "android")))]
-pub(super) fn slept_ns() -> u64 {
-    0
 }
 
 /// H at the arrival of a datagram, and whether the kernel's time of arrival was used for it.

@@ -23,7 +23,7 @@ impl Engine<'_> {
                 Kind::OsSet { offset_s } => computer.set_os_clock(now_ns, ns(*offset_s)),
                 Kind::OsShift { offset_s } => computer.os_error.add(now_ns, ns(*offset_s), 0.0),
                 Kind::OsSlew { ppm } => computer.os_error.add(now_ns, 0, *ppm),
-                Kind::Sleep { for_s } => computer.sleep(now_ns, ns(*for_s)),
+                Kind::Sleep { for_s, report_error_s } => computer.sleep(now_ns, ns(*for_s), ns(*report_error_s)),
                 Kind::Move => self.order_step(at),
                 Kind::Rate { ppm } => computer.oscillator.set_added_rate(now_ns, *ppm),
                 Kind::Pause => computer.pause_until(fault.to_s.map_or(i64::MAX, ns)),

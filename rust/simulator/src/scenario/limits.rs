@@ -26,7 +26,7 @@ const LIMITS: [(f64, f64, &[&str]); 16] = [
     (1.0, 64.0, &["fanout"]),
     (1.0, 4096.0, &["view"]),
     (1e-3, 1e12, &["max_drift_ms", "min_drift_ms"]),
-    (-1e5, 1e5, &["ppm", "by_s", "rate_mean_ppm"]),
+    (-1e5, 1e5, &["ppm", "by_s", "rate_mean_ppm", "report_error_s"]),
     (-2e9, 2e9, &["offset_s"]),
     (-2e12, 2e12, &["offset_ms"]),
     (-1e3, 1e3, &["of_gate", "of_limit"]),

@@ -185,16 +185,17 @@ fn refusals(outcome: &Outcome) -> [u64; 4] {
     counts
 }
 
-/// After a suspend, a member is behind and refuses messages, although all OS clocks are right. These refusals count as honest, also
-/// if the member had a fault earlier, or has one later.
+const UNREPORTED_SLEEP: (&str, u32, u32) = (r#"{"sleep": {"for_s": 10, "report_error_s": -10}}"#, 40, 50);
+
+/// After such a sleep, a member is behind and refuses messages, although all OS clocks are right. These refusals count as honest,
+/// also if the member had a fault earlier, or has one later.
 #[test]
 fn refusals_between_right_clocks_count_as_honest() {
-    let sleep = (r#"{"sleep": {"for_s": 10}}"#, 40, 50);
     for faults in [
-        vec![sleep],
-        vec![(r#""restart""#, 10, 15), sleep],
-        vec![(r#"{"os_shift": {"offset_s": -5}}"#, 10, 15), sleep],
-        vec![sleep, (r#"{"constant": {"offset_ms": 1}}"#, 65, 70)],
+        vec![UNREPORTED_SLEEP],
+        vec![(r#""restart""#, 10, 15), UNREPORTED_SLEEP],
+        vec![(r#"{"os_shift": {"offset_s": -5}}"#, 10, 15), UNREPORTED_SLEEP],
+        vec![UNREPORTED_SLEEP, (r#"{"constant": {"offset_ms": 1}}"#, 65, 70)],
     ] {
         let counts = refusals(&with_faults(70, &faults));
         assert!(matches!(counts, [(1..), 0, 0, 0]), "{faults:?}: {counts:?}");
@@ -204,9 +205,8 @@ fn refusals_between_right_clocks_count_as_honest() {
 /// A refusal does not count as honest while a clock of the receiver is wrong, even if the fault that caused the error has ended.
 #[test]
 fn refusals_by_a_wrong_clock_do_not_count_as_honest() {
-    let sleep = (r#"{"sleep": {"for_s": 10}}"#, 40, 50);
     for fault in [(r#"{"os_shift": {"offset_s": -5}}"#, 10, 70), (r#"{"os_slew": {"ppm": -1000}}"#, 10, 20)] {
-        let counts = refusals(&with_faults(70, &[fault, sleep]));
+        let counts = refusals(&with_faults(70, &[fault, UNREPORTED_SLEEP]));
         assert!(matches!(counts, [0, 0, (1..), 0]), "{fault:?}: {counts:?}");
     }
     let counts = refusals(&with_faults(70, &[(r#"{"freeze": {"for_s": 10}}"#, 40, 41)]));
