@@ -5,7 +5,8 @@ from concurrent.futures import ThreadPoolExecutor
 import pytest
 
 import flocktime.stream as fs
-from flocktime.stream._table.postgresql import FROZEN_S, PostgreSQL
+from flocktime.stream._table.postgresql import PostgreSQL
+from flocktime.stream._table.postgresql_requests import FROZEN_S
 from tests.tables.storage import DISCONNECT_OTHERS, in_postgresql, pane, through_pgbouncer
 
 psycopg = pytest.importorskip("psycopg")
