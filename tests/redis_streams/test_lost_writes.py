@@ -4,8 +4,9 @@ import copy
 import logging
 import re
 from contextlib import suppress
-from itertools import count
+from itertools import count, islice
 from random import Random
+from types import SimpleNamespace
 
 import pytest
 import redis
@@ -14,7 +15,7 @@ from flocktime import Clock
 from flocktime.stream.redis import Writer
 from flocktime.stream.redis._writing import sender
 from flocktime.stream.redis._writing.chain import Chain
-from tests.redis_streams.collecting import PATIENCE_S, backup, restore, stored_events
+from tests.redis_streams.collecting import FAR, PATIENCE_S, backup, restore, set_constants, stored_events
 from tests.redis_streams.server import connect
 from tests.waiting import until
 
@@ -29,6 +30,14 @@ class FaultyRedis:
     def __init__(self, client, random):
         self.client, self.random = client, random
         self.backups, self.in_flight, self.is_healthy = [backup(client)], [], False
+
+    def pipeline(self, **_):
+        """Each command of a pipeline has its own faults, as with the client of a cluster."""
+        commands = []
+        return SimpleNamespace(
+            execute_command=lambda *command, **_: commands.append(command),
+            execute=lambda **_: [self.execute_command(*command) for command in commands],
+        )
 
     def execute_command(self, *command, **options):
         fault = None if self.is_healthy else self.random.choice([None] * 12 + ["delay", "reply"] * 2 + ["failover"])
@@ -54,21 +63,32 @@ class Process:
     def __init__(self, chain):
         self.chain, self.log_after = chain, {}
 
-    def append(self, events, caplog):
-        caplog.clear()
+    def append(self, batches, caplog):
+        for batch in batches:
+            self.chain.add([f"timestamp {event}" for event in batch])
+        waiting = [event for batch in batches for event in batch]
         while True:
-            with suppress(TimeoutError):
-                self.chain.append([f"timestamp {event}" for event in events])
-                break
-        for log in self.log_after.values():
-            log += caplog.messages
-        self.log_after |= {event: [] for event in events}
+            caplog.clear()
+            acknowledged = self._try_once()
+            for log in self.log_after.values():
+                log += caplog.messages
+            if acknowledged is not None:
+                self.log_after |= {event: [] for event in waiting[:acknowledged]}
+                del waiting[:acknowledged]
+                if not waiting:
+                    return
+
+    def _try_once(self):
+        with suppress(TimeoutError):
+            return self.chain.append()
+        return None
 
 
 @pytest.mark.parametrize("resend", [False, True])
 @pytest.mark.parametrize("is_copied", [False, True])
-def test_random_histories(client, rng, campaign, caplog, resend, is_copied):
+def test_random_histories(client, rng, campaign, caplog, monkeypatch, *, resend, is_copied):
     """No event is stored twice or lost silently. With ``resend``, a single writer whose key survives loses nothing."""
+    set_constants(monkeypatch.setattr, **FAR)
     histories_with_losses = 0
     for _ in range(500 if campaign else 15):
         print("history", seed := rng.getrandbits(32))
@@ -80,7 +100,8 @@ def test_random_histories(client, rng, campaign, caplog, resend, is_copied):
             process = random.choice(processes)
             if is_copied and random.random() < 0.1:
                 processes.append(Process(copy.deepcopy(process.chain, {id(server): server})))
-            process.append([next(numbers) for _ in range(random.randrange(4))], caplog)
+            sizes = [random.randint(1, 3) for _ in range(random.choice([0, 1, 1, 4]))]
+            process.append([list(islice(numbers, size)) for size in sizes], caplog)
         server.is_healthy = True
         for process in processes:
             process.append([], caplog)
@@ -158,10 +179,12 @@ def test_a_missing_key_repeats_nothing(client, caplog, monkeypatch, idle_s, loss
     """The key may only have been evicted. If it was due to expire, nothing is logged."""
     monkeypatch.setattr("flocktime.stream.redis._writing.chain.monotonic", lambda: 0)
     chain = Chain(client, "events", resend=True)
-    chain.append(["timestamp 1"])
+    chain.add(["timestamp 1"])
+    chain.append()
     client.delete(chain.key)
     monkeypatch.setattr("flocktime.stream.redis._writing.chain.monotonic", lambda: idle_s)
-    chain.append(["timestamp 2"])
+    chain.add(["timestamp 2"])
+    chain.append()
     assert (stored_events(client), reported_losses(caplog)) == ([1, 2], losses)
 
 

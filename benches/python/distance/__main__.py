@@ -6,6 +6,8 @@ A proxy adds each round-trip time of ``--rtts``, in milliseconds. A backlog has 
 Two parts run only if ``--parts`` names them. ``kafka200`` has 200 partitions. ``pathway`` needs ``--loads backlog``, root, and
 the engines in benches/comparison/README.md.
 
+The load ``ping`` runs only if ``--loads`` names it. It times the ``PING`` of another client, close to Redis, during a backlog.
+
 Takes 3 min. Needs PostgreSQL, psycopg, redis-server, confluent-kafka, Java 25 and the folder ``KAFKA_JARS``.
 """
 
@@ -16,13 +18,22 @@ import sys
 import time
 from collections.abc import Sequence
 from contextlib import nullcontext
-from statistics import median
+from statistics import median, quantiles
 
 from benches.common.command import chosen, run
 from benches.comparison.pins import check_engines
 from benches.python.distance import servers, workload
-from benches.python.distance.subjects import FURTHER_SUBJECTS, SUBJECTS, KafkaFollower, Row, Subject, wait_for_first_row
+from benches.python.distance.subjects import (
+    FURTHER_SUBJECTS,
+    SUBJECTS,
+    KafkaFollower,
+    Row,
+    Subject,
+    Worker,
+    wait_for_first_row,
+)
 from tests.campaigns.common.figures import Table
+from tests.campaigns.common.processes import ChildProcess
 from tests.campaigns.flock.namespaces import own_loopback
 
 LOADS = ("backlog", "live")
@@ -34,13 +45,17 @@ def median_delay_s(rows: list[Row], expected: int) -> float:
     return median(delays_s + [math.inf] * (expected - len(rows)))
 
 
+def wait_for_backlog(subject: Subject, worker: Worker, rows: int, limit_s: float) -> None:
+    wait_for_first_row(subject, worker)
+    deadline = time.monotonic() + limit_s
+    while subject.count() < rows and time.monotonic() < deadline:
+        time.sleep(0.1)
+
+
 def add_backlog(table: Table, subject: Subject, rows: int, limit_s: float) -> None:
     """The rate counts from the first event to the last stored row. The CPU time includes the time to connect."""
     with subject.with_backlog(rows) as worker:
-        wait_for_first_row(subject, worker)
-        deadline = time.monotonic() + limit_s
-        while subject.count() < rows and time.monotonic() < deadline:
-            time.sleep(0.1)
+        wait_for_backlog(subject, worker, rows, limit_s)
         cpu_s = worker.cpu_s()
         # The events that close the backlog's windows become rows too, but only after the collector has been idle.
         stored = sorted(subject.rows())[:rows]
@@ -48,6 +63,21 @@ def add_backlog(table: Table, subject: Subject, rows: int, limit_s: float) -> No
     table.add("  backlog", len(stored) / elapsed_s, "rows/s")
     table.add("    CPU time per row", cpu_s / len(stored) * 1e6, "us")
     table.add("    rows not stored within the limit", rows - len(stored))
+
+
+def add_ping(table: Table, subject: Subject, rows: int, limit_s: float) -> None:
+    """The pings count from the first event until the backlog is stored. They have their own run, because they cost CPU time."""
+    with ChildProcess("pinger", "benches.python.distance.pinger", [subject.servers.direct_redis_url]) as pinger:
+        pinger.ask("report")  # The pinger has started once it answers.
+        with subject.with_backlog(rows) as worker:
+            wait_for_backlog(subject, worker, rows, limit_s)
+            start_s = worker.first_event_s()
+            pings = pinger.ask("report")["pings"]
+    durations_ms = [1000 * took_s for began_s, took_s in pings if began_s >= start_s]
+    table.add(
+        "  another client's PING during a backlog, p99", quantiles(durations_ms, n=100, method="inclusive")[-1], "ms"
+    )
+    table.add("    worst", max(durations_ms), "ms")
 
 
 def add_live(table: Table, subject: Subject, seconds: int, limit_s: float) -> None:
@@ -82,7 +112,7 @@ def distance(*, rtts: str, parts: str, loads: str, rows: int, seconds: int, limi
     rtts_ms = servers.round_trips_ms(rtts)
     subjects = SUBJECTS | FURTHER_SUBJECTS
     chosen_parts = chosen("part", parts, subjects)
-    chosen_loads = chosen("load", loads, LOADS)
+    chosen_loads = chosen("load", loads, (*LOADS, "ping"))
     network = nullcontext()
     if "pathway" in chosen_parts:
         if "live" in chosen_loads:
@@ -99,6 +129,8 @@ def distance(*, rtts: str, parts: str, loads: str, rows: int, seconds: int, limi
                 table.add(f"{subject.label} at {rtt_ms} ms", rtt_ms, "ms")
                 if "backlog" in chosen_loads:
                     add_backlog(table, subject(running), rows, limit)
+                if "ping" in chosen_loads:
+                    add_ping(table, subject(running), rows, limit)
                 if "live" in chosen_loads:
                     add_live(table, subject(running), seconds, limit)
     return table

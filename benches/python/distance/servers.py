@@ -35,6 +35,10 @@ class Servers:
         return f"redis://127.0.0.1:{self.redis_proxy.port}"
 
     @property
+    def direct_redis_url(self) -> str:
+        return f"redis://127.0.0.1:{self.redis_proxy.target}"
+
+    @property
     def database_url(self) -> str:
         return f"postgresql://postgres@127.0.0.1:{self.database_proxy.port}/postgres?sslmode=disable&gssencmode=disable"
 

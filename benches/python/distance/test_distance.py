@@ -26,6 +26,13 @@ def test_a_short_run_stores_every_row(part, monkeypatch):
     assert all(0 < value < math.inf for value in (rate, cpu_per_row, delay, cpu_per_second))
 
 
+def test_another_client_is_timed_during_a_backlog():
+    """Its p99 is at most its worst time."""
+    table = command.distance(rtts="20", parts="writer", loads="ping", rows=100, seconds=2, limit=120)
+    _, p99, worst = (each.value for each in table.figures)
+    assert 0 < p99 <= worst
+
+
 def test_pathway_gets_no_live_delay(capsys):
     """It writes a row before the row is due, so its delay would be negative."""
     assert command.main(["--parts=pathway"]) == 2

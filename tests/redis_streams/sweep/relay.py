@@ -53,6 +53,12 @@ class Relay:
         finally:
             self._is_armed = False
 
+    @contextmanager
+    def paused(self):
+        """Forward no request within the block."""
+        with self._changed:
+            yield
+
     def cut_off(self):
         """Break all connections, as if the client's process were killed."""
         self.is_cut_off = True

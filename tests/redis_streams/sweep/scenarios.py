@@ -40,6 +40,18 @@ def _write_with_loss(trial):
     check_stream(trial.redis, _EVENTS)
 
 
+def _write_backlog(trial):
+    with trial.connect() as client:
+        writer = Writer(client, STREAM, clock=Clock())
+        with trial.relay.armed():
+            with trial.relay.paused():
+                for event in _EVENTS:
+                    writer.push(event)
+            writer.flush(STALL_S)
+    trial.relay.close()
+    check_stream(trial.redis, _EVENTS)
+
+
 def _push_singly(writer, events):
     """Each event becomes a batch of its own."""
     for event in events:
@@ -85,6 +97,8 @@ def _compute_again(trial):
 
 #: A writer appends six batches.
 WRITE = Scenario("write", _write)
+#: A writer appends one batch, and then five batches in one request.
+WRITE_BACKLOG = Scenario("write-backlog", _write_backlog)
 #: Redis loses the second and the third batch, as in a failover, and the writer sends them again.
 RESEND = Scenario("resend", _write_with_loss)
 #: A collector creates its tables and its first checkpoint.

@@ -9,23 +9,25 @@ from itertools import count, product
 import pytest
 
 from flocktime.stream._table import postgresql_bulk, transactions
-from tests.redis_streams.collecting import set_constants
+from tests.redis_streams.collecting import FAR, set_constants
 from tests.redis_streams.sweep.backups import DatabaseBackup, RedisBackup
 from tests.redis_streams.sweep.checks import check_log
 from tests.redis_streams.sweep.faults import DISTINCT, REDIS, SIMILAR, UNANSWERED, Fault
 from tests.redis_streams.sweep.programs import ASYNC_LOOP, FOLLOW, Program
-from tests.redis_streams.sweep.scenarios import FIRST_START, GO_BACK, RESEND, RESUME, WRITE
+from tests.redis_streams.sweep.scenarios import FIRST_START, GO_BACK, RESEND, RESUME, WRITE, WRITE_BACKLOG
 from tests.redis_streams.sweep.trial import Trial
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
-SCENARIOS = [WRITE, RESEND, FIRST_START, RESUME, GO_BACK]
+WRITERS = [WRITE, WRITE_BACKLOG, RESEND]
+SCENARIOS = [*WRITERS, FIRST_START, RESUME, GO_BACK]
 PROGRAMS = [Program(style, retries) for style in (FOLLOW, ASYNC_LOOP) for retries in (False, True)]
 
 CAMPAIGN = list(product(SCENARIOS, PROGRAMS, DISTINCT + SIMILAR))
 DEFAULT = [
     *product(SCENARIOS, [Program(FOLLOW, retries=False)], DISTINCT),
     (WRITE, Program(FOLLOW, retries=True), Fault(REDIS, UNANSWERED)),
+    (WRITE_BACKLOG, Program(FOLLOW, retries=True), Fault(REDIS, UNANSWERED)),
     (RESUME, Program(FOLLOW, retries=True), Fault(REDIS, UNANSWERED)),
     (RESUME, Program(ASYNC_LOOP, retries=False), Fault(REDIS, UNANSWERED)),
 ]
@@ -35,7 +37,7 @@ def pytest_generate_tests(metafunc):
     is_campaign = metafunc.config.getoption("--campaign")
     cases = [(*case, "looped") for case in (CAMPAIGN if is_campaign else DEFAULT) if is_meaningful(*case)]
     if is_campaign:
-        cases += [(*case, "at_once") for case in DEFAULT if is_meaningful(*case) and case[0] not in (WRITE, RESEND)]
+        cases += [(*case, "at_once") for case in DEFAULT if is_meaningful(*case) and case[0] not in WRITERS]
     names = [f"{scenario.name}-{program}-{fault}-{rows}" for scenario, program, fault, rows in cases]
     metafunc.parametrize(("scenario", "program", "fault", "rows"), cases, ids=names, indirect=["rows"])
 
@@ -51,7 +53,7 @@ def is_meaningful(scenario, program, fault):
     is_redis_failure = fault.server == REDIS and not fault.kills
     if program.retries and not is_redis_failure:  # The client's retries cannot change the outcome.
         return False
-    if scenario in (WRITE, RESEND):  # A writer has no style and no database, and a kill loses its buffer.
+    if scenario in WRITERS:  # A writer has no style and no database, and a kill loses its buffer.
         return program.style == FOLLOW and is_redis_failure
     if scenario == GO_BACK:  # Only follow notices that the database has gone back.
         return program.style == FOLLOW
@@ -63,6 +65,8 @@ def run_trial(start_server, database, monkeypatch, caplog, scenario, program, fa
     """Runs the scenario while the request with this number fails, and returns whether there was such a request."""
     server = start_server("--stream-node-max-entries", "1")  # Otherwise, a trim would keep all of these few entries.
     set_constants(monkeypatch.setattr, LEASE_S=0.02, SAVE_EVERY_S=3600, CHECK_S=3600, POLL_S=0, RETRY_S=0.01)
+    if scenario == WRITE_BACKLOG:
+        set_constants(monkeypatch.setattr, BATCH_ENTRIES=1, **FAR)
     monkeypatch.setattr(transactions, "RETRY_S", 0.01)
     with Trial(server, database, program, fault) as faultless:
         scenario.prepare(faultless)

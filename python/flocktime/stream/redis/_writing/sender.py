@@ -14,7 +14,7 @@ from typing import TYPE_CHECKING, Final
 from flocktime._process import shutdown
 from flocktime._process.log import is_due, logger
 from flocktime._process.monotonic import monotonic
-from flocktime.events import BufferClosed, BufferEmpty, EventBuffer, ForkedBuffer
+from flocktime.events import BufferClosed, BufferEmpty, BufferFull, EventBuffer, ForkedBuffer
 from flocktime.stream.redis._client import RETRY_S, address_of, explain_mistake, leave_replica, unlock_after_fork
 from flocktime.stream.redis._scripts import BATCH_BYTES, BATCH_ENTRIES
 from flocktime.stream.redis._writing.chain import Chain
@@ -75,7 +75,7 @@ class Sender:
         #: The value of ``_acknowledged`` when ``flush_or_give_up`` last began a wait that was in vain.
         self._given_up_at: int | None = None
         self._is_checking = False
-        #: The latest error of the current batch, if any.
+        #: The latest error of the current request, if any.
         self._error: str | None = None
         #: The monotonic time at which the current request was first sent, or infinity between requests.
         self._sent_at = math.inf
@@ -143,6 +143,18 @@ class Sender:
         """Return a sentence about the latest error, to append to an error message. It is empty if there was no error."""
         return f". The latest error was: {self._error}" if self._error else ""
 
+    def warn_of_backlog(self, capacity: int) -> None:
+        """Log that the buffer is at least half full, at most once a minute."""
+        if is_due((self._chain.key, "backlog"), 60):
+            self._warn(
+                "the writer's buffer for %r is half full: %d events are waiting for Redis, and push raises BufferFull at %d. "
+                "Check Redis and the network, call flush() between large batches, or raise the capacity%s",
+                self._stream,
+                len(self.buffer),
+                capacity,
+                self.latest_error(),
+            )
+
     def destination(self) -> object:
         """Return a value that is equal for all senders that append to the same stream of the same server."""
         return address_of(self.client), self._stream
@@ -153,10 +165,18 @@ class Sender:
         with suppress(BufferClosed, ForkedBuffer):
             while self.process == current_process():
                 try:
-                    self._append(self._next_batch())
+                    self._take_batches()
+                    self._append()
                 except BufferEmpty:
                     self._check()
         _senders.discard(self)
+
+    def _take_batches(self) -> None:
+        """Move the events of the next request from the buffer to the chain. After a failure, the chain may still have some."""
+        if not self._chain.waiting:
+            self._chain.add(self._next_batch())
+        while len(self.buffer) and self._chain.wants_more():
+            self._chain.add(self._next_batch())
 
     def _next_batch(self) -> list[str]:
         """Wait for events, and return them as the lines of one batch.
@@ -167,7 +187,7 @@ class Sender:
         timestamp, event = self.buffer.pop(timeout=CHECK_S if needs_check else None)
         lines = [f"{timestamp!s} {event}"]
         size = len(event)
-        if not len(self.buffer):
+        if not len(self.buffer) and not self._chain.waiting:
             self._hurry.wait(LINGER_S)
             self._hurry.clear()
         for _ in range(min(len(self.buffer), BATCH_ENTRIES - 1)):
@@ -187,25 +207,25 @@ class Sender:
         self._is_checking = True
         try:
             self._test_idle_connection()  # The process may have been suspended since the previous check, as on AWS Lambda.
-            self._chain.append([])
+            self._chain.append()
         except Exception as error:
             leave_replica(self.client, error)
         self._sent_at = math.inf
         self._is_checking = False
         self._report(0, None)
 
-    def _append(self, lines: list[str]) -> None:
+    def _append(self) -> None:
         self._sent_at = monotonic()
         while self.process == current_process():
             try:
                 self._test_idle_connection()
-                self._chain.append(lines)
+                acknowledged = self._chain.append()
             except Exception as error:
                 self._attempted_at = monotonic()
                 reason = explain_mistake(error, self._stream, self._chain.key) or f"{type(error).__name__}: {error}"
                 self._error = reason
                 if is_due(self._chain.key, 30):
-                    logger("flocktime.stream").warning("cannot append to %r, retrying: %s", self._stream, reason)
+                    self._warn("cannot append to %r, retrying: %s", self._stream, reason)
                 leave_replica(self.client, error)
                 # Call ``_report`` only after logging and disconnecting. It wakes any thread that is waiting to fork, and the
                 # fork must not happen during those operations.
@@ -214,8 +234,13 @@ class Sender:
             else:
                 self._attempted_at = monotonic()
                 self._sent_at = math.inf
-                self._report(len(lines), None)
+                self._report(acknowledged, None)
                 return
+
+    def _warn(self, message: str, *arguments: object) -> None:
+        # A logging handler can push this warning to the same full buffer. That must neither end the thread nor fail a ``push``.
+        with suppress(BufferFull):
+            logger("flocktime.stream").warning(message, *arguments)
 
     def _test_idle_connection(self) -> None:
         if monotonic() - self._attempted_at >= IDLE_S:

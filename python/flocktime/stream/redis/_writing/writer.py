@@ -35,7 +35,7 @@ class Writer:
         client: A synchronous client with a ``socket_timeout``, even if you use asyncio. A test can pass fakeredis or a mock.
         stream: The key of the stream, which any number of writers may share.
         clock: Your service's clock, such as the result of ``flocktime.instrument()``.
-        capacity: The maximum number of buffered events per process, from 1 to ``2**24``.
+        capacity: The maximum number of buffered events per process, from 1 to ``2**24``. At half of it, a warning is logged.
         resend: If Redis loses acknowledged events in a failover, the writer sends the last 60 s of them again, up to 4 MiB.
             A query with an event time and ``lateness`` counts them in their original windows. A query that might count them
             twice gives them the aside reason ``"resent"`` instead. They get new ids and the field ``flocktime-resent``, so
@@ -107,6 +107,8 @@ class Writer:
                 capacity=self._capacity,
                 events=[event],
             ) from None
+        if 2 * len(sender.buffer) >= self._capacity:
+            sender.warn_of_backlog(self._capacity)
         if sender.is_preloaded and forks_without_hooks():
             sender.wait(FORK_S, during_outage=False)
         return timestamp

@@ -1,0 +1,142 @@
+"""The batches of a backlog share round trips to a distant Redis, as far as the link allows."""
+
+import logging
+
+import fakeredis
+import pytest
+import redis
+
+from flocktime import Clock
+from flocktime.stream.redis import Writer
+from flocktime.stream.redis._pace import REQUEST_BATCHES, REQUEST_BYTES, Pace
+from tests.redis_streams.collecting import FAR, PATIENCE_S, set_constants, stored_events
+from tests.redis_streams.server import connect
+from tests.waiting import until
+
+BATCH = 50_000
+
+
+@pytest.fixture
+def requests(monkeypatch):
+    """The number of scripts in each pipeline of a synchronous client. Redis seems to be far away."""
+    set_constants(monkeypatch.setattr, **FAR)
+    sizes = []
+    execute = redis.client.Pipeline.execute
+
+    def counted(pipeline, **options):
+        if pipeline.command_stack[0][0][0] == "EVAL":
+            sizes.append(len(pipeline))
+        return execute(pipeline, **options)
+
+    monkeypatch.setattr(redis.client.Pipeline, "execute", counted)
+    return sizes
+
+
+def simulate(round_trip_s, bytes_per_s, *, batch=BATCH, pace=None, fails_above=float("inf")):
+    """Send an endless backlog over a link, and return the batches of 30 requests. A failed request counts as 0."""
+    pace = pace or Pace(redis.Redis())
+    sent = []
+    for _ in range(30):
+        batches = 0
+        while pace.has_room(batches, batches * batch):
+            batches += 1
+        size = batches * batch
+        if size > fails_above:
+            pace.note_failure(batches, size)
+            sent.append(0)
+        else:
+            pace.note_reply(batches, size, round_trip_s + size / bytes_per_s)
+            sent.append(batches)
+    return sent
+
+
+def test_requests_grow_with_the_distance():
+    """A nearby Redis gets one batch at a time, and large batches reach the limit of bytes first."""
+    assert set(simulate(0.001, 1e9)) == {1}
+    assert simulate(0.1, 1e9)[3] == simulate(0.3, 1e9)[-1] == REQUEST_BATCHES
+    assert max(simulate(0.1, 1e9, batch=2**20)) == REQUEST_BYTES // 2**20
+
+
+@pytest.mark.parametrize("bytes_per_s", [10_000, 150_000, 1_000_000])
+def test_requests_shrink_on_a_slow_link(bytes_per_s):
+    """After one slow request, no request takes longer than a second, unless it has only one batch."""
+    pace = Pace(redis.Redis())
+    simulate(0.1, 1e9, pace=pace)
+    for batches in simulate(0.1, bytes_per_s, pace=pace)[1:]:
+        assert batches == 1 or 0.1 + batches * BATCH / bytes_per_s < 1
+
+
+def test_a_size_that_fails_is_avoided():
+    """A server can limit its buffers. The retry has one batch, and most later requests succeed."""
+    sent = simulate(0.1, 1e9, fails_above=10 * BATCH)
+    assert sent[sent.index(0) + 1] == 1
+    assert sent.count(0) <= 4
+
+
+def write_backlog(writer, client, events):
+    """Push while the server accepts no writes, and then flush."""
+    client.client_pause(1000 * PATIENCE_S, all=False)
+    for event in events:
+        writer.push(event)
+    client.client_unpause()
+    writer.flush(PATIENCE_S)
+
+
+def test_a_writer_sends_a_backlog_in_few_requests(client, requests):
+    """All batches after the first request share a request."""
+    events = [{"n": n} for n in range(4000)]
+    write_backlog(Writer(client, "events", clock=Clock()), client, events)
+    assert stored_events(client) == events
+    assert requests in ([7], [8])
+
+
+def test_a_single_connection_keeps_its_database(server, client, requests):
+    """A pipeline would use another connection, which has not selected the database."""
+    single = connect(server.url, single_connection_client=True)
+    single.select(1)
+    write_backlog(Writer(single, "events", clock=Clock()), client, [{}] * 2000)
+    assert (single.xlen("events"), requests) == (2000, [])
+
+
+def test_fakeredis_accepts_a_backlog(monkeypatch):
+    """A service's tests can push more than one batch."""
+    set_constants(monkeypatch.setattr, BATCH_ENTRIES=2, **FAR)
+    fake = fakeredis.FakeRedis()
+    writer = Writer(fake, "events", clock=Clock())
+    for n in range(50):
+        writer.push({"n": n})
+    writer.flush(PATIENCE_S)
+    assert stored_events(fake) == [{"n": n} for n in range(50)]
+
+
+def test_a_half_full_writer_warns_once(client, caplog):
+    """The warning does not depend on the writer's thread, which is waiting for Redis."""
+    writer = Writer(client, "events", clock=Clock(), capacity=10)
+    client.client_pause(1000 * PATIENCE_S, all=False)
+    writer.push({})
+    until(lambda: client.info("clients")["blocked_clients"])
+    for waiting in range(1, 11):
+        writer.push({})
+        assert len(caplog.messages) == (waiting >= 5)
+    client.client_unpause()
+    assert "half full: 5 events are waiting for Redis, and push raises BufferFull at 10" in caplog.text
+
+
+def test_a_warning_that_overflows_the_buffer_stops_nothing(server, client, monkeypatch):
+    """A logging handler pushes the writer's own warnings, for which the buffer has no room."""
+    writer = Writer(client, "events", clock=Clock(), capacity=1)
+    warnings = []
+
+    class ToRedis(logging.Handler):
+        def emit(self, record):
+            warnings.append(record.getMessage())
+            for _ in range(3):
+                writer.push({})
+
+    monkeypatch.setattr(logging.root, "handlers", [ToRedis()])
+    server.kill()
+    writer.push({"n": 1})
+    until(lambda: any("retrying" in warning for warning in warnings))
+    server.start()
+    writer.flush(PATIENCE_S)
+    assert stored_events(client)[0] == {"n": 1}
