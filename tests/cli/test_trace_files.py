@@ -59,6 +59,15 @@ def test_downloaded_traces_are_one_recording(capsys: Capture) -> None:
     assert sum(span.moved_us != 0 for span in read_spans(["corrected"])[0]) == 30
 
 
+@pytest.mark.parametrize(("extra", "is_long"), [(-1, False), (1, True)])
+def test_compression_does_not_change_the_choice_of_the_reader(extra: int, is_long: bool) -> None:
+    """The size after decompression decides, so that a small archive does not get the slow reader."""
+    data = b" " * (_reading.LONG + extra)
+    Path("plain").write_bytes(data)
+    Path("packed").write_bytes(gzip.compress(data))
+    assert _reading.is_long(["plain"]) == _reading.is_long(["packed"]) == is_long
+
+
 @pytest.mark.skipif(BACKEND == "pure", reason="long files need the compiled backend")
 @pytest.mark.parametrize(
     "form", ["pipe", "beside an empty file", "with a cut first line", "compressed, with a cut line"]

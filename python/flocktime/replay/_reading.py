@@ -13,12 +13,12 @@ from pathlib import Path
 from typing import Final
 
 from flocktime._backend import BACKEND
-from flocktime.replay._formats._otlp_lines import Unsuited, is_small
+from flocktime.replay._formats._otlp_lines import Unsuited, exceeds
 from flocktime.replay._formats.text import FilePath, files_of
 from flocktime.replay._recording import Limits
 
-#: The fast path is worthwhile if the files total at least this many bytes on disk, or are large after decompression (see
-#: ``is_long``). For other inputs, either reader is fast enough.
+#: The fast path is worthwhile if the files total at least this many bytes, on disk or after decompression.
+#: For other inputs, either reader is fast enough.
 LONG: Final = 1 << 20
 #: The maximum number of files for the compiled reader, which stores a file's index in two bytes.
 MAX_FILES: Final = 65_535
@@ -26,7 +26,7 @@ MAX_FILES: Final = 65_535
 
 def is_long(files: Sequence[FilePath]) -> bool:
     """Return whether the files are large enough for the fast path, either on disk or after decompression."""
-    return sum(Path(file).stat().st_size for file in files) >= LONG or not is_small(files)
+    return sum(Path(file).stat().st_size for file in files) >= LONG or exceeds(files, LONG)
 
 
 def read_traces[T](

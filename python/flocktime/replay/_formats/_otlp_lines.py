@@ -90,15 +90,20 @@ class Unsuited(Exception):
     """The files need the fallback reader, for example because they have another format or are unreadable."""
 
 
-def is_small(files: Sequence[FilePath]) -> bool:
-    """Whether the text of all files together is at most ``SMALL``, after decompression."""
+def exceeds(files: Sequence[FilePath], limit: int) -> bool:
+    """Whether the text of all files together has more than ``limit`` bytes, after decompression."""
     size = 0
     with suppress(LogError):  # The fallback reader will report the error.
         for piece in (piece for file in files for piece in contents(file, PIECE)):
             size += len(piece)
-            if size > SMALL:
-                return False
-    return True
+            if size > limit:
+                return True
+    return False
+
+
+def is_small(files: Sequence[FilePath]) -> bool:
+    """Whether the text of all files together is at most ``SMALL``, after decompression."""
+    return not exceeds(files, SMALL)
 
 
 def needs_joining(file: FilePath, head: bytes) -> bool:
