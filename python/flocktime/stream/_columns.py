@@ -9,9 +9,11 @@ from __future__ import annotations
 from collections.abc import Callable
 from datetime import datetime, timedelta
 from decimal import Context, Decimal, InvalidOperation
+from enum import Enum
 from operator import itemgetter
 from typing import Any, Final
 
+from flocktime._backend import Timestamp
 from flocktime._common.errors import short_repr
 from flocktime._common.unix_epoch import UNIX_EPOCH
 
@@ -23,6 +25,12 @@ KeyColumns = Column | tuple[str, ...]
 NUMBERS: Final = frozenset((int, float))
 #: The common built-in types. ``unlimited`` returns values of these types unchanged.
 _BUILT_IN: Final = NUMBERS | {str, bool, dict, list, tuple, type(None)}
+#: The types whose values ``plain`` and ``plain_key`` always return unchanged. ``plain`` adds the types that it meets.
+PLAIN_TYPES: Final[set[type]] = {str, int, bool, bytes, type(None), Timestamp}
+#: The size limit of ``PLAIN_TYPES``, which matters only if a program keeps creating enums.
+_MOST_PLAIN_TYPES: Final = 1_000
+#: The modules whose classes are always plain. They are listed by name, because ``uuid`` is slow to import.
+_PLAIN_MODULES: Final = frozenset(("datetime", "ipaddress", "uuid"))
 #: How many parts of a key appear in a message.
 _SHOWN_PARTS: Final = 8
 #: A private context for ``Decimal`` arithmetic, so that results do not depend on the precision that the program has set.
@@ -109,7 +117,7 @@ def is_missing(value: Any) -> bool:
     """Whether a value is ``None``, NaN, ``pandas.NaT`` or ``pandas.NA``. Convert NumPy scalars with ``unlimited`` first."""
     if value is None or type(value).__name__ in {"NAType", "NaTType"}:
         return True
-    return isinstance(value, float | Decimal) and bool(value != value)  # noqa: PLR0124  # This tests for NaN.
+    return isinstance(value, (float, Decimal)) and bool(value != value)  # noqa: PLR0124  # This tests for NaN.
 
 
 def unlimited(value: Any) -> Any:
@@ -132,18 +140,36 @@ def plain(value: Any) -> Any:
     """Convert a NumPy or Arrow scalar to a Python value. Return ``None`` if the value is missing."""
     if type(value) in _BUILT_IN:
         return None if type(value) is float and value != value else value  # noqa: PLR0124  # This tests for NaN.
+    if type(value) in PLAIN_TYPES:
+        return value
     found = unlimited(value)
-    return None if is_missing(found) else found
+    if is_missing(found):
+        return None
+    if found is value and _is_always_plain(type(value)) and len(PLAIN_TYPES) < _MOST_PLAIN_TYPES:
+        PLAIN_TYPES.add(type(value))
+    return found
+
+
+def _is_always_plain(kind: type) -> bool:
+    """Whether one plain value of a type proves that all its values are plain. An enum of floats or tuples can contain NaN."""
+    if issubclass(kind, Enum):
+        return not issubclass(kind, (float, Decimal, tuple))
+    return kind.__module__ in _PLAIN_MODULES
 
 
 def plain_key(key: Any) -> Any:
     """Normalise a key with ``plain``. If the key is a tuple of several columns, normalise each element."""
     if not isinstance(key, tuple):
         return plain(key)
+    for each in key:
+        if type(each) not in PLAIN_TYPES:
+            break
+    else:
+        return key
     found = []
     is_changed = False
     for each in key:
-        part = each if type(each) is str else plain_key(each)  # Most parts are strings, and the call is slow.
+        part = each if type(each) in PLAIN_TYPES else plain_key(each)  # The call is slow.
         found.append(part)
         if part is not each:
             is_changed = True
