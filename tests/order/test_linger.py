@@ -276,7 +276,7 @@ def test_ctrl_c_ends_the_linger_and_loses_nothing(consumer) -> None:
     ("linger", "error", "message"),
     [
         *[(value, ValueError, "linger") for value in (-1, timedelta(seconds=-1), math.nan, math.inf)],
-        *[(value, TypeError, "linger") for value in (None, "0.02", True)],
+        *[(value, TypeError, "linger") for value in ("0.02", True)],
         (20, ValueError, r"linger \(20 s\) exceeds max_wait \(1 s\).*0\.02"),
     ],
 )

@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import math
 from collections.abc import Callable, Iterator
 from contextlib import contextmanager
 from datetime import timedelta
@@ -17,6 +18,7 @@ from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime._process_clock import get_process_clock, register_holder
 from flocktime.events import EventBuffer
+from flocktime.order._linger import MARGIN, Linger
 from flocktime.order._output_watermark import OutputWatermark
 from flocktime.order._short_path import ShortPath, Wakeups, can_listen_to
 from flocktime.order._stalls import Stalls
@@ -130,7 +132,7 @@ class Feeds:
         max_wait: float | timedelta,
         max_lead: float | timedelta,
         max_items: int,
-        linger: float | timedelta = 0,
+        linger: float | timedelta | None = None,
     ) -> None:
         if clock is not None and not isinstance(clock, Clock):
             raise TypeError(f"clock must be a Clock, not {type(clock).__name__}")
@@ -164,11 +166,12 @@ class Feeds:
         #: query resets the value to ``Timestamp.MIN``.
         self.watermark = Timestamp.MIN
         self._output_watermark = OutputWatermark(self.merge, wait_s)
-        self.linger_s = seconds("linger", linger, 0, MAX_SECONDS)
-        if self.linger_s > wait_s:
-            raise ValueError(f"linger ({self.linger_s:g} s) exceeds max_wait ({wait_s:g} s): pass a value such as 0.02")
+        linger_s = None if linger is None else seconds("linger", linger, 0, MAX_SECONDS)
+        if linger_s is not None and linger_s > wait_s:
+            raise ValueError(f"linger ({linger_s:g} s) exceeds max_wait ({wait_s:g} s): pass a value such as 0.02")
         self.max_wait_s = wait_s
-        self._tick_at = self._linger_until = 0.0
+        self._tick_at = 0.0
+        self._released_at = -math.inf
         self._warnings = Warnings()
         self._has_reported_ahead = False
         self._has_reported_unsorted = False
@@ -178,10 +181,12 @@ class Feeds:
         #: The event buffers that have not ended, by their indexes.
         self.buffers = {index: feed for index, feed in enumerate(feeds) if isinstance(feed, EventBuffer)}
         self._buffer_indexes = set(self.buffers)
+        capacities = [buffer.capacity for buffer in self.buffers.values() if _can_overflow(buffer)]
+        self.linger = Linger(linger_s, max_wait_s=wait_s, share=share, capacities=capacities)
         self.generation = EventBuffer._generation()
         self.short_path = ShortPath(self.merge)
         #: The feeds that cannot use the fast path in ``_short_path.py``.
-        self._unsuited = {index for index, feed in enumerate(feeds) if self.linger_s or not can_listen_to(feed)}
+        self._unsuited = {index for index, feed in enumerate(feeds) if not can_listen_to(feed)}
         register_holder(self, "an unfinished in_order", Feeds._uses, needs_only_source=True)
 
     def _uses(self, clock: Clock) -> bool:
@@ -200,7 +205,9 @@ class Feeds:
 
         ``new_wakeups`` creates the queue of wakeups. Its argument is the seconds until the next tick, or ``None`` without ticks.
         """
-        if not self.open or not self._unsuited.isdisjoint(self.open) or not self.short_path.is_promising():
+        if self.linger.seconds or not self.open:
+            return False
+        if not self._unsuited.isdisjoint(self.open) or not self.short_path.is_promising():
             return False
         wait_s = self.patience(now)
         self.short_path.begin(self.buffers, new_wakeups(wait_s), None if wait_s is None else now + wait_s)
@@ -210,6 +217,7 @@ class Feeds:
 
     def _leave_short_path(self) -> None:
         if self.short_path.listening is not None:
+            self.linger.events += self.short_path.listening.events
             self.short_path.end([inbox.arrivals for inbox in self.inboxes])
 
     def release(self, now: float) -> bool:
@@ -231,7 +239,7 @@ class Feeds:
             for index, buffer in self.buffers.items():
                 self.merge.reach(index, buffer.watermark or Timestamp.MIN, is_drained=not len(buffer))
         released = self.merge.release(now)
-        self._linger_until = now + self.linger_s
+        self._released_at = now
         if released and self.merge.near_overflow and (overtaken := self.merge.overtaken(now)):
             lagging, urgent = overtaken
             self._warnings.overtaken(lagging, urgent, self.buffers[urgent])
@@ -248,6 +256,7 @@ class Feeds:
         if self.closed:  # ``stop`` has been called, so take back the room that the readers were just given.
             self.stop()
         if self.tick_s is not None and is_tick and self.open:
+            self.linger.tick(now)
             self.watermark, self._tick_at = self._output_watermark.advance(now), now + self.tick_s
             return True
         return released
@@ -306,6 +315,7 @@ class Feeds:
             # steps, and that event would be lost. A failed feed counts as ended only after its error has been raised.
             ended = inbox.ended and inbox.failure is None
             if inbox.arrivals:
+                self.linger.events += len(inbox.arrivals)
                 self.merge.take(index, inbox.arrivals, now)
             if ended:
                 self.merge.end(index)
@@ -339,13 +349,22 @@ class Feeds:
 
         Return 0 if an inbox has no room, or if a feed has just ended and the merge does not know that yet.
         """
-        if not self.linger_s or not self.open:
+        if not self.linger.seconds or not self.open:
             return 0
         for index in tuple(self.open):
             inbox = self.inboxes[index]
             if inbox.ended or len(inbox.arrivals) >= inbox.room:
                 return 0
-        return max(0, self._linger_until - monotonic())
+        until = self._released_at + self.linger.seconds
+        if self.linger.is_choosing:
+            until = min(until, self._tick_at)  # A busy query then gets its results no later than an idle query.
+        return max(0, until - monotonic())
+
+    def _linger_level(self, buffer: EventBuffer) -> int:
+        """Return the fill level at which a buffer ends a linger. The caller has planned no room for a chosen linger."""
+        if self.linger.is_choosing and _can_overflow(buffer):
+            return max(1, buffer.capacity // MARGIN)
+        return _half(buffer)
 
     @contextmanager
     def waking(self, wake: Callable[[], Any], *, is_lingering: bool = False) -> Iterator[bool]:
@@ -358,7 +377,7 @@ class Feeds:
         watched = []
         for index, buffer in [*self.buffers.items()]:
             if (room := self.inboxes[index].room) > 0:
-                watched.append((buffer, min(room, _half(buffer)) if is_lingering else 1))
+                watched.append((buffer, min(room, self._linger_level(buffer)) if is_lingering else 1))
             elif _can_overflow(buffer) and index not in self.merge.near_overflow:
                 watched.append((buffer, _half(buffer)))
         try:

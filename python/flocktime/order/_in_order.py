@@ -130,7 +130,7 @@ class Reading:
         waker: Waker = queue.SimpleQueue()
         try:
             while True:
-                if self.feeds.linger_s and self.feeds.linger_left():
+                if self.feeds.linger.seconds and self.feeds.linger_left():
                     self._linger()
                 self.consumers.add(waker)
                 with self.lock:
@@ -256,7 +256,8 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
             An event buffer with ``max_delay`` can exceed its share by its capacity plus the events of one ``max_delay``.
         linger: The shortest time between two merges, in seconds or as a ``timedelta``, up to ``max_wait``. It saves CPU time,
             but an event can wait that long to be read, and again to be released. A full share, a half-full event buffer, the
-            end of a feed or ``close`` ends the wait early.
+            end of a feed or ``close`` ends the wait early. By default, only the merge of a busy stream query lingers, for 0.02 s,
+            and only if the query's results wait for their windows anyway. Pass 0 to prevent that.
 
     Raises:
         ValueError: An argument has an invalid value.
@@ -280,7 +281,7 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
         max_wait: float | timedelta = 1.0,
         max_lead: float | timedelta = 0.5,
         max_items: int = 10_000,
-        linger: float | timedelta = 0,
+        linger: float | timedelta | None = None,
     ) -> None:
         found = Feeds(
             feeds, Iterable, clock=clock, max_wait=max_wait, max_lead=max_lead, max_items=max_items, linger=linger
@@ -301,6 +302,7 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
         while True:
             for event in self._merge.ready:  # Avoid next(), because Ctrl-C after that call could lose the event
                 return event
+            self._reading.feeds.linger.end_query()
             if not self._reading.release():
                 raise StopIteration
 
@@ -322,13 +324,16 @@ class in_order:  # noqa: N801  # The name is in lower case, like the iterators `
             return []
         return [*self._merge.released()]  # Avoid list(), because Ctrl-C after that call could lose the events
 
-    def _feed_query(self, run: QueryRun, tick_s: float) -> Iterator[None]:
+    def _feed_query(self, run: QueryRun, tick_s: float, interval_s: float) -> Iterator[None]:
         """Pass all events to a stream query, and a watermark every ``tick_s`` seconds. Yield the query's steps.
+
+        ``interval_s`` is the shortest interval between the query's results, in seconds, or 0 if any event can cause a result.
 
         This is the only private method that ``flocktime.stream`` calls.
         """
         feeds = self._reading.feeds
         feeds.tick_every(tick_s)
+        feeds.linger.begin_query(interval_s)
         yield from pass_released(feeds, run)
         while self._reading.release():
             yield from pass_released(feeds, run)

@@ -220,7 +220,7 @@ class in_order_async:  # noqa: N801  # The name is in lower case, like ``in_orde
         max_wait: float | timedelta = 1.0,
         max_lead: float | timedelta = 0.5,
         max_items: int = 10_000,
-        linger: float | timedelta = 0,
+        linger: float | timedelta | None = None,
     ) -> None:
         found = Feeds(
             feeds, AsyncIterable, clock=clock, max_wait=max_wait, max_lead=max_lead, max_items=max_items, linger=linger
@@ -239,6 +239,7 @@ class in_order_async:  # noqa: N801  # The name is in lower case, like ``in_orde
         while True:
             for event in self._merge.ready:
                 return event
+            self._reading.feeds.linger.end_query()
             if not await self._reading.release():
                 raise StopAsyncIteration
 
@@ -285,10 +286,11 @@ class in_order_async:  # noqa: N801  # The name is in lower case, like ``in_orde
     def _take_back(self, events: list[Ordered]) -> None:
         self._merge.ready = iter(events)
 
-    async def _feed_query(self, run: QueryRun, tick_s: float) -> AsyncIterator[None]:
+    async def _feed_query(self, run: QueryRun, tick_s: float, interval_s: float) -> AsyncIterator[None]:
         """The asyncio version of ``in_order._feed_query``."""
         feeds = self._reading.feeds
         feeds.tick_every(tick_s)
+        feeds.linger.begin_query(interval_s)
         while True:
             for _ in pass_released(feeds, run):
                 yield

@@ -52,12 +52,13 @@ class Listening:
     Attributes:
         until: The monotonic time of a stream query's next periodic wakeup (see ``Feeds.tick_s``), or ``None`` without a query.
         passes: The number of wakeups that have released events.
+        events: The number of events that those wakeups have released.
     """
 
     def __init__(self, path: ShortPath, buffers: dict[int, EventBuffer], wakeups: Wakeups, until: float | None) -> None:
         self.wakeups = wakeups
         self.until = until
-        self.passes = 0
+        self.passes = self.events = 0
         self._merge, self._gathered, self._unused = path.merge, path.gathered, path.unused
         self._thread, self._buffers = get_ident(), tuple(buffers.values())
         self._endings = tuple((index, False, None, ()) for index in buffers)
@@ -79,10 +80,11 @@ class Listening:
         if buffer.closed:
             return False
         reached = buffer._gather(self._buffers, self._endings, events, self._many)
-        if events:
-            if len(events) >= self._many or not self._merge.pass_through(events, reached, monotonic()):
+        if count := len(events):
+            if count >= self._many or not self._merge.pass_through(events, reached, monotonic()):
                 return False
             self.passes += 1
+            self.events += count
         self._unused[self._thread] = self
         return True
 
