@@ -70,6 +70,6 @@ def test_enums_and_uuids_are_examined_only_once(monkeypatch):
 def test_a_program_that_keeps_creating_enums_leaks_no_memory(monkeypatch):
     """The set of known types has a limit."""
     known = len(_columns.PLAIN_TYPES)
-    monkeypatch.setattr(_columns, "_MOST_PLAIN_TYPES", known)
+    monkeypatch.setattr(_columns, "_MOST_TYPES", known)
     assert len(counted(enum.Enum("New", "a").a for _ in range(3))) == 3
     assert len(_columns.PLAIN_TYPES) == known

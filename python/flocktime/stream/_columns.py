@@ -27,10 +27,10 @@ NUMBERS: Final = frozenset((int, float))
 _BUILT_IN: Final = NUMBERS | {str, bool, dict, list, tuple, type(None)}
 #: The types whose values ``plain`` and ``plain_key`` always return unchanged. ``plain`` adds the types that it meets.
 PLAIN_TYPES: Final[set[type]] = {str, int, bool, bytes, type(None), Timestamp}
-#: The size limit of ``PLAIN_TYPES``, which matters only if a program keeps creating enums.
-_MOST_PLAIN_TYPES: Final = 1_000
-#: The modules whose classes are always plain. They are listed by name, because ``uuid`` is slow to import.
-_PLAIN_MODULES: Final = frozenset(("datetime", "ipaddress", "uuid"))
+#: The size at which ``learn_if_atomic`` stops adding to a set. It matters only if a program keeps creating enums.
+_MOST_TYPES: Final = 1_000
+#: The modules whose classes are all atomic. They are listed by name, because ``uuid`` is slow to import.
+_ATOMIC_MODULES: Final = frozenset(("datetime", "ipaddress", "uuid"))
 #: How many parts of a key appear in a message.
 _SHOWN_PARTS: Final = 8
 #: A private context for ``Decimal`` arithmetic, so that results do not depend on the precision that the program has set.
@@ -145,16 +145,18 @@ def plain(value: Any) -> Any:
     found = unlimited(value)
     if is_missing(found):
         return None
-    if found is value and _is_always_plain(type(value)) and len(PLAIN_TYPES) < _MOST_PLAIN_TYPES:
-        PLAIN_TYPES.add(type(value))
+    if found is value:
+        learn_if_atomic(type(value), PLAIN_TYPES)
     return found
 
 
-def _is_always_plain(kind: type) -> bool:
-    """Whether one plain value of a type proves that all its values are plain. An enum of floats or tuples can contain NaN."""
-    if issubclass(kind, Enum):
-        return not issubclass(kind, (float, Decimal, tuple))
-    return kind.__module__ in _PLAIN_MODULES
+def learn_if_atomic(kind: type, known: set[type]) -> None:
+    """Add a type to ``known`` if its values are immutable and never missing, like enums and UUIDs."""
+    if issubclass(kind, (float, Decimal, tuple)):  # Even an enum of these types can contain NaN.
+        return
+    is_atomic = issubclass(kind, Enum) or kind.__module__ in _ATOMIC_MODULES
+    if is_atomic and len(known) < _MOST_TYPES:
+        known.add(kind)
 
 
 def plain_key(key: Any) -> Any:

@@ -2,15 +2,18 @@
 
 from __future__ import annotations
 
-from copy import deepcopy
+from collections.abc import Iterable
+from copy import copy, deepcopy
 from datetime import date, datetime, timedelta
 from decimal import Decimal
+from functools import lru_cache
 from operator import itemgetter
 from typing import Any, Final
 
 from flocktime._backend import Timestamp
 from flocktime._common.errors import error_line
 from flocktime._process.interrupts import raise_interrupt
+from flocktime.stream._columns import learn_if_atomic
 from flocktime.stream.folds._copies import SCALARS
 
 #: A waiting record: its event time in ticks, its timestamp as an integer or 0, its position in the input, a copy of the
@@ -18,7 +21,8 @@ from flocktime.stream.folds._copies import SCALARS
 #: and lets the key's timers before its time fire.
 Entry = tuple[Any, int, int | None, Any, bool]
 
-IMMUTABLE: Final = SCALARS | {Decimal, Timestamp, date, datetime, timedelta}
+#: The types whose values need no copy. ``copied`` adds further types, such as enums, when it meets them.
+IMMUTABLE: Final[set[Any]] = {*SCALARS, Decimal, Timestamp, date, datetime, timedelta}
 #: The timestamp of a key whose state includes no record yet.
 NEVER_STEPPED: Final = -1
 
@@ -28,16 +32,44 @@ _stamp_of: Final = itemgetter(1)
 
 def copied(value: Any) -> Any:
     """Return a deep copy. For JSON, this function is several times as fast as ``deepcopy``."""
-    kind = type(value)
+    kind: Any = type(value)
     if kind is dict:
-        if IMMUTABLE.issuperset(map(type, value.values())):
-            return value.copy()
-        return {name: copied(each) for name, each in value.items()}
+        found = value.copy()
+        for name, each in value.items():
+            if type(each) not in IMMUTABLE:
+                found[name] = copied(each)
+        return found
     if kind is list or kind is tuple:
-        return value[:] if IMMUTABLE.issuperset(map(type, value)) else kind(map(copied, value))
+        items = [each if type(each) in IMMUTABLE else copied(each) for each in value]
+        return items if kind is list else tuple(items)
     if kind in IMMUTABLE or kind.__module__ == "sqlite3":  # A sqlite3.Row is immutable, and cannot be copied.
         return value
+    if _has_only_attributes(kind) and _has_flat_attributes(value):
+        return copy(value)
+    learn_if_atomic(kind, IMMUTABLE)
     return deepcopy(value)
+
+
+def _are_immutable(values: Iterable[Any]) -> bool:
+    for value in values:  # noqa: SIM110  # For a few values, a loop is faster than all() or issuperset().
+        if type(value) not in IMMUTABLE:
+            return False
+    return True
+
+
+def _has_flat_attributes(value: object) -> bool:
+    """Whether all attributes of an object are immutable, as in a dataclass of numbers and strings."""
+    state: Any = object.__getstate__(value)
+    if type(state) is tuple:  # The class has slots.
+        attributes, slots = state
+        return not attributes and _are_immutable(slots.values())
+    return state is not None and _are_immutable(state.values())
+
+
+@lru_cache
+def _has_only_attributes(kind: Any) -> bool:
+    """Whether a class has no built-in base with contents, such as ``list``, and does not define how it is copied."""
+    return kind.__new__ is object.__new__ and not hasattr(kind, "__copy__") and not hasattr(kind, "__deepcopy__")
 
 
 def entry_for(record: Any, time: Any, stamp: Timestamp | None, position: int) -> Entry:
