@@ -59,22 +59,22 @@ def _start_queues(producer: Producer, feeds: int, put: Callable[..., object]) ->
     return queues
 
 
-def _collect(feeds: Sequence[EventBuffer | Iterator[Any]], linger: float) -> list[Result]:
+def _collect(feeds: Sequence[EventBuffer | Iterator[Any]], linger: float | None) -> list[Result]:
     merged = in_order(*feeds, max_wait=MAX_WAIT_S, linger=linger)
     return [Result(pane.key, **pane.value) for pane in QUERY.run(merged)]
 
 
-def _buffers(producer: Producer, feeds: int, linger: float) -> list[Result]:
+def _buffers(producer: Producer, feeds: int, linger: float | None) -> list[Result]:
     return _collect(_start_buffers(producer, feeds), linger)
 
 
-def _iterables(producer: Producer, feeds: int, linger: float) -> list[Result]:
+def _iterables(producer: Producer, feeds: int, linger: float | None) -> list[Result]:
     clock = Clock()
     queues = _start_queues(producer, feeds, lambda queue, event: queue.put((clock.now(), event)))
     return _collect([iter(queue.get, None) for queue in queues], linger)
 
 
-async def _buffers_async(producer: Producer, feeds: int, linger: float) -> list[Result]:
+async def _buffers_async(producer: Producer, feeds: int, linger: float | None) -> list[Result]:
     merged = in_order_async(*_start_buffers(producer, feeds), max_wait=MAX_WAIT_S, linger=linger)
     return [Result(pane.key, **pane.value) async for pane in QUERY.run_async(merged)]
 
@@ -132,7 +132,8 @@ COLLECTORS = {
 }
 
 
-def _event_us(collect: Callable[..., Any], feeds: int, rate: int | None, events: int, seed: int) -> float:
+def event_us(collect: Callable[..., Any], feeds: int, rate: int | None, events: int, seed: int) -> float:
+    """The CPU microseconds per event of one collector."""
     producer = Producer(list(chain(*sources(events, seed))), rate)
     start = process_time()
     results = collect(producer, feeds)
@@ -156,8 +157,7 @@ def costs(*, kind: str, feeds: int, rate: int | None, events: int, turns: int, s
         "with linger": partial(collect, linger=LINGER_S),
     }
     return [
-        {name: _event_us(subject, feeds, rate, events, seed) for name, subject in subjects.items()}
-        for _ in range(turns)
+        {name: event_us(subject, feeds, rate, events, seed) for name, subject in subjects.items()} for _ in range(turns)
     ]
 
 
