@@ -91,12 +91,12 @@ class Member:
     def status(self):
         return self.now
 
-    def hear(self, *peers, rounds=1, is_in_future=False, **changes):
+    def hear(self, *peers, rounds=1, is_in_future=False, others=OTHERS, **changes):
         """Let rounds pass, and sample a status with these peers beside the healthy others."""
         if is_in_future:
             with suppress(DriftError):
                 self.clock.update(Clock(node=PAYMENTS.node, source=SkewedSource(HOUR_S)).now())
-        self.now = replace(self.now, round=self.now.round + rounds, peers=(*OTHERS, *peers), **changes)
+        self.now = replace(self.now, round=self.now.round + rounds, peers=(*others, *peers), **changes)
         self.history._sample()
 
 
@@ -148,6 +148,16 @@ def test_a_warning_about_an_unheard_peer_ends(tab, ending):
         member.hear(rounds=600 if ending == "retired" else 3600)
     tab.open(member.app)
     assert tab.is_healthy
+
+
+def test_a_warning_ends_when_a_small_flock_retires_the_peer(tab):
+    """The warning stays while the peer is polled in vain, and ends once it is no longer listed."""
+    member = Member()
+    member.hear(PAYMENTS, is_in_future=True)
+    for unanswered_rounds, is_healthy in [(20, False), (0, True)]:
+        member.hear(unheard(PAYMENTS, 20, unanswered_rounds=unanswered_rounds), rounds=20, others=OTHERS[:3])
+        tab.open(member.app)
+        assert tab.is_healthy == is_healthy
 
 
 def test_a_peer_that_nobody_asks_is_not_silent(tab):

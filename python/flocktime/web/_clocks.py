@@ -77,10 +77,15 @@ def clock_rows(
     return [replace(row, distant_os_us=distant.get(row.key), is_in_future=row.key in in_future) for row in rows]
 
 
+def polls_in_turn(status: FlockStatus) -> bool:
+    """Whether the member has too many peers to poll them all."""
+    return len(status.peers) > _PARTNERS
+
+
 def _peer_state(status: FlockStatus, peer: PeerStatus, unconfirmed_nodes: Collection[int]) -> ClockState:
     """The state of a peer, unless its clock is far from the flock."""
     if peer.offset_us is None:
-        is_left_out = len(status.peers) > _PARTNERS and not peer.unanswered_rounds
+        is_left_out = polls_in_turn(status) and not peer.unanswered_rounds
         return "not polled" if is_left_out else "silent"
     if peer.verdict not in ("good", "wrong"):
         return "no vote"

@@ -8,7 +8,7 @@ from typing import Final, NamedTuple
 
 from flocktime.flock._problems import SILENT_ROUNDS
 from flocktime.flock.status import FlockStatus
-from flocktime.web._clocks import ClockRow
+from flocktime.web._clocks import ClockRow, polls_in_turn
 
 #: A fault is kept for at most this many rounds after its peer was last heard, unless the member still tracks that peer.
 _KEPT_ROUNDS: Final = 3600
@@ -40,6 +40,8 @@ class Faults:
             # The member forgets a silent peer after a while. If that peer was down, it has probably been retired.
             if key not in unanswered_rounds and (was_down or status.round - heard_round > _KEPT_ROUNDS):
                 continue
+            if key not in heard and _has_left_the_list(status, unanswered_rounds.get(key, 0)):
+                continue
             # A new epoch sorts after all earlier timestamps, so they are no longer in the future.
             is_in_future = row.is_in_future and status.epoch == self._epoch
             kept = replace(row, is_in_future=is_in_future, is_remembered=key not in heard)
@@ -60,3 +62,8 @@ class Faults:
             if key not in heard or fault.row.is_remembered
         }
         return [*(row for row in rows if row.key not in remembered), *remembered.values()]
+
+
+def _has_left_the_list(status: FlockStatus, unanswered_rounds: int) -> bool:
+    """Whether an unheard peer was removed from ``peers``. A member of a small flock polls all listed peers."""
+    return not unanswered_rounds and not polls_in_turn(status)

@@ -289,7 +289,7 @@ class EventFeed:
         return refused
 
     def _note_dropped(self, dropped: int | None) -> None:
-        """Report new drops ahead of the events that survived them, so that no reader takes those events for complete."""
+        """Report new drops ahead of the events that survived them. In an empty feed, the gap follows those events."""
         if dropped is None:
             return
         # A smaller total comes from a new buffer, which has started at zero.

@@ -43,7 +43,12 @@ def lag_s():
     time.sleep(0.002)  # A cached reading lasts for a millisecond.
     return round(time.time() - clock.now().physical_us / 1e6, -2)
 
+caller = Flock(name="caller")
 for _ in range(5):
+    for _ in range(3):  # These requests complete the handshake.
+        members[0].receive(request := caller.header("member"))
+        caller.receive(members[0].reply(request))
+    members[0].receive(request := caller.header("member"))
     machine.move(1000, 1000)
     clock.update(Clock(source=time.time_ns).now())
     assert lag_s() == 0
@@ -51,6 +56,7 @@ for _ in range(5):
     while members[0].status().round <= rounds + 1:
         time.sleep(0.005)  # A wait for a lock may use the wall clock, which the kernel has not really moved.
     assert lag_s() == 0
+    members[0].reply(request)
 
 machine.move(4000, 1000)
 assert lag_s() == 3000, "only the reported sleep counts"
@@ -59,6 +65,6 @@ assert lag_s() == 3000, "only the reported sleep counts"
 
 @pytest.mark.parametrize("reader", ["member", "page", "page without its member"])
 def test_a_clock_is_right_at_once_after_a_suspend(reader, tmp_path):
-    """It accepts a right timestamp, and counts each sleep once, also after its member has published again."""
+    """It accepts a right timestamp, and counts each sleep once. The member can still answer a request from before the sleep."""
     variables = environment(LD_PRELOAD=str(preloaded(tmp_path, MACHINE)))
     run_python("-c", PROGRAM, str(tmp_path / "page"), reader, env=variables)

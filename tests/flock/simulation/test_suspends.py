@@ -7,7 +7,7 @@ from random import Random
 import pytest
 
 from flocktime.simulation import simulate
-from tests.flock.simulation.worlds import fault, shifted
+from tests.flock.simulation.worlds import down, fault, shifted
 
 SLEEP_AT_S = 30
 
@@ -58,3 +58,10 @@ def test_a_sleep_does_not_excuse_a_bad_time_server() -> None:
     faults = [*(sleep(member, 600) for member in range(4)), shifted(range(4), 300, from_s=SLEEP_AT_S + 599)]
     outcome = run(4, faults, SLEEP_AT_S + 660, seed=1, sample_every_s=2)
     assert max(sample.true_error_us for sample in outcome.series) < 10_000
+
+
+def test_a_few_peers_complete_the_jump() -> None:
+    """The member's OS clock is too far behind to confirm its sleep, and two of its four peers are down."""
+    faults = [sleep(0, 20), shifted([0], -3600, from_s=20), down([3, 4], 20, 100)]
+    outcome = run(5, faults, 90, seed=1)
+    assert max(sample.true_error_us for sample in outcome.series if sample.t_s > SLEEP_AT_S + 35) < 10_000

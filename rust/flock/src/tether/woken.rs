@@ -37,13 +37,16 @@ impl Woken {
 
     /// Returns the jump to the peers' time, if one is due in this round.
     pub(super) fn jump_ns(&mut self, round: Round<'_>, step: &Step, reference: &Reference) -> Option<f64> {
-        if self.rounds_left == 0 || step.undecided || !hears_flock(round) {
+        if self.rounds_left == 0 || step.undecided {
             return None;
         }
-        self.rounds_left -= 1;
+        let hears_flock = hears_flock(round);
+        self.rounds_left -= u8::from(hears_flock);
         let measurement_ns = step.error_ns - step.offset_ns.abs();
         let is_far = step.median_ns.abs() > measurement_ns + SLEWED_NS;
-        let is_explained = (-self.back_ns - CONFIRM_NS..=self.forward_ns).contains(&step.median_ns);
+        // A few peers may all be wrong. They can only complete the jump, and not undo it.
+        let back_ns = if hears_flock { self.back_ns + CONFIRM_NS } else { 0.0 };
+        let is_explained = (-back_ns..=self.forward_ns).contains(&step.median_ns);
         let is_confirmed = reference.is_clear() && !reference.is_far();
         if !(round.joined && is_far && is_explained && is_confirmed) {
             return None;
