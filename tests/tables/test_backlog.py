@@ -103,12 +103,28 @@ def test_a_backlog_needs_fewer_transactions_than_polls(cluster, database, commit
     assert len(commits) < ROWS / POLL
 
 
+def test_a_backlog_begins_with_a_large_transaction(cluster, database, commits):
+    """Growing from a few rows would cost several round trips."""
+    cluster.send_backlog()
+    follow(cluster, database)
+    assert commits[0] > 4 * POLL
+
+
+def test_the_last_messages_of_a_backlog_share_its_transaction(cluster, database, commits):
+    """The backlog needs four polls, and fits into one step."""
+    for window in range(17):
+        cluster.send_window(window)
+    follow(cluster, database)
+    assert commits[0] == 16 * PARTITIONS * KEYS
+
+
 def test_a_plain_loop_gets_no_longer_lists(cluster, database):
     """Its sink may limit the size of a request, so the larger steps are only for ``follow``."""
     cluster.send_backlog()
     lengths = [len(panes) for _, panes in cluster.results(COUNTS, 8)]
     assert sum(lengths) == ROWS
     assert max(lengths) <= POLL
+    assert lengths[0] <= _pace.FIRST
 
 
 def test_a_live_collector_stores_its_rows_before_each_poll(cluster, database, commits):
@@ -135,7 +151,7 @@ def test_rows_do_not_wait_long_for_a_slow_computation(cluster, database, commits
     cluster.send_backlog()
 
     def slowly(value):
-        cluster.now += 0.01 if commits else 0
+        cluster.now += 0.01 if cluster.rebalances else 0  # The check of the keys precedes the first rebalance.
         return json.loads(value)
 
     follow(cluster, database, seconds=20, decode=slowly)

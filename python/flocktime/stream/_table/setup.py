@@ -51,13 +51,12 @@ class Setup(NamedTuple):
 def set_up(store: Store, partitions: list[int], *, has_numbers: bool, keeps_asides: bool, keeps_states: bool) -> Setup:
     """Begin a transaction that locks these partitions, check the result table, and create all missing tables."""
     database = store.database
-    columns = store.columns(*database.begin(FIRST_WRITE, *partitions), *database.LOCK_SHARED_TABLES)
+    columns, found = store.read_catalog([*database.begin(FIRST_WRITE, *partitions), *database.LOCK_SHARED_TABLES])
     has_rows = bool(columns) and store.prepare(columns, has_numbers=has_numbers)
     needed = {name: bookkeeping.CREATE.format(name, own) for name, own in bookkeeping.TABLES.items()}
     optional = _optional(keeps_asides, keeps_states)
     needed |= {name: table.create for name, table in optional.items()}
-    found = database.execute([*database.enter_schema(), (database.SELECT_TABLES, {})])
-    missing = [name for name in needed if (name,) not in found]
+    missing = [name for name in needed if name not in found]
     definitions = [needed[name].format(date=database.DATE_TYPE) for name in missing]
     if not columns:
         definitions.insert(0, store.definition(has_numbers=has_numbers))
@@ -68,13 +67,12 @@ def set_up(store: Store, partitions: list[int], *, has_numbers: bool, keeps_asid
         for name in new:
             error.add_note(optional[name].advice)
         raise
-    for name in new:
-        database.execute(database.copy_grants(name))
     readers = []
     if new or "flocktime_checkpoints" in missing:
-        readers = [role for (role,) in database.execute(database.SELECT_READERS)]
+        grants = [statement for name in new for statement in database.copy_grants(name)]
+        readers = [role for (role,) in database.execute([*grants, *database.SELECT_READERS])]
     private = ["flocktime_checkpoints", asides.TABLE]
-    if keeps_states or (states.TABLE,) in found:
+    if keeps_states or states.TABLE in found:
         private.insert(1, states.TABLE)
     return Setup(not columns, has_rows, readers, private)
 

@@ -8,7 +8,6 @@ from typing import Final, NamedTuple
 from flocktime.stream._saving.damage import Damage
 from flocktime.stream._table import progress_statements as bookkeeping
 from flocktime.stream._table import statements as sql
-from flocktime.stream._table.database import Rows
 from flocktime.stream._table.progress import ProgressDetails
 from flocktime.stream._table.store import Store
 
@@ -27,13 +26,13 @@ def take_survey(store: Store, *, has_numbers: bool) -> Survey:
     """Perform one transaction that only reads. The progress of a dropped table or of another run is ignored, as in a claim."""
     database = store.database
     has_rows = False
-    partitions: Rows = []
-    if columns := store.columns(*database.begin()):
+    queries: list[sql.Statement] = []
+    columns, tables = store.read_catalog(database.begin())
+    if columns:
         has_rows = store.prepare(columns, has_numbers=has_numbers)
-        found = database.execute([*database.enter_schema(), (database.SELECT_TABLES, {})])
-        if all((name,) in found for name in bookkeeping.TABLES):
-            partitions = database.execute([(_SELECT, {"name": store.name, "run": store.run})])
-    database.execute([sql.COMMIT])
+        if tables.issuperset(bookkeeping.TABLES):
+            queries.append((_SELECT, {"name": store.name, "run": store.run}))
+    partitions = database.execute([*queries, sql.COMMIT])
     details = []
     for text, _ in partitions:
         with suppress(Damage):

@@ -12,6 +12,7 @@ from numbers import Number
 from typing import Final
 
 from flocktime.stream._table import statements as sql
+from flocktime.stream._table.cells import key_id
 from flocktime.stream._table.database import Rows, Shortcut
 from flocktime.stream._table.pending import Pending, bounds_of
 from flocktime.stream._table.postgresql_bulk import MANY_ROWS
@@ -106,7 +107,7 @@ class Writer:
         if self._lists < max(self._shortcut_from, self._bulk_from) or not pending.is_new:
             return None
         # The shortcut would keep an early pane although a later pane with the same start covers it.
-        if len({(key, pane.start) for key, pane in pending.new_panes()}) < len(pending):
+        if len({(key_id(pane.key), pane.start) for pane in pending.new_panes()}) < len(pending):
             return None
         database = self._store.database
         if self._select_run is None:

@@ -12,6 +12,8 @@ from flocktime.stream.kafka._work import Work
 #: The number of items in the first step, and the most items in a step, except in a backlog of ``follow``.
 FIRST: Final = 32
 MOST: Final = 10_000
+#: If ``follow`` starts with a backlog, its first step has this many panes. Typical rows then take 4 s at 1 Mbit/s.
+FIRST_IN_BACKLOG: Final = 5_000
 #: The smallest time budget of a step. It is short, so that a stop is noticed soon.
 BUDGET_S: Final = 0.5
 #: A probe moves the budget into this range, in multiples of the overhead. A full step takes about half of the budget, so the
@@ -51,6 +53,8 @@ class Pace:
     _MOST = MOST
     #: After a full step that is longer than this, a probe may raise the budget.
     _PROBE_ABOVE_S = BUDGET_S / 4
+    #: A step is full if it has this share of ``size``.
+    _FULL = 1.0
 
     def __init__(self, limit_s: float) -> None:
         self.size = FIRST
@@ -65,15 +69,22 @@ class Pace:
         #: If the next step is a probe, this is the step before it.
         self._before_probe: Step | None = None
         self._size_after_probe = FIRST
+        self._has_measured = False
 
     @property
     def step_s(self) -> float:
         """How long a full step should take."""
         return self._budget_s / 2
 
+    def skip_small_steps(self) -> None:
+        """Begin with a large step, unless a step was measured already. The items must not be slow to handle."""
+        if not self._has_measured:
+            self.size = min(FIRST_IN_BACKLOG, self._MOST)
+
     def took(self, seconds: float, items: int) -> None:
         """Record the duration of a step, and adjust ``size``."""
         step = Step(max(seconds, 1e-6), items)
+        self._has_measured = True
         self._until_probe_s -= seconds
         if self._before_probe is not None:
             self._after_probe(self._before_probe, step)
@@ -85,7 +96,7 @@ class Pace:
     def _after_timely_step(self, step: Step) -> None:
         self._has_shrunk = False
         self._trial_steps = max(self._trial_steps - 1, 0)
-        is_full = step.items >= self.size
+        is_full = step.items >= self._FULL * self.size
         if is_full and 2 * step.seconds < self._budget_s:
             self._fit(step)
         if is_full and math.isclose(step.seconds, self._probe_s, rel_tol=0.03):
@@ -146,6 +157,8 @@ class TablePace(Pace):
 
     _MOST = 50_000
     _PROBE_ABOVE_S = BUDGET_S / 8
+    #: The reader also counts the commit points of an outbox, so a step in a backlog often lacks a few panes.
+    _FULL = 0.9
     #: The budget is doubled only up to this time, so that a step over a very slow link does not delay a stop even more.
     _DOUBLED_UP_TO_S = 2.0
 
@@ -191,6 +204,10 @@ class Backlog:
         was_gathering = self.is_gathering
         if not was_gathering:
             self._flush_at = monotonic() + min(pace.step_s, GATHER_S)
-        self.is_gathering = is_behind and gathered <= pace.size and monotonic() < self._flush_at
+        if is_behind:
+            pace.skip_small_steps()  # The reader keeps no backlog for a table with a trigger.
+        # The last messages of a backlog join the gathered rows, or they would need their own transaction.
+        has_more = is_behind or (was_gathering and received > 0)
+        self.is_gathering = has_more and gathered <= pace.size and monotonic() < self._flush_at
         self.is_flushing = was_gathering and not self.is_gathering
-        self._allows_large_steps = is_behind or (self._allows_large_steps and gathered > MOST)
+        self._allows_large_steps = has_more or (self._allows_large_steps and gathered > MOST)
