@@ -8,7 +8,7 @@ import threading
 import time
 
 import flocktime.stream as fs
-from flocktime.stream.redis import results
+from flocktime.stream.redis import _scripts, results
 from tests.waiting import until
 
 #: Only a failing test waits this long.
@@ -35,6 +35,15 @@ def set_constants(assign, **constants):
         assert owners, f"no module defines {name}"
         for module in owners:
             assign(module, name, value)
+
+
+def set_batch_entries(assign, entries):
+    """Let writers and collectors use batches of so many entries. The scripts that read contain that limit as text."""
+    scripts = {
+        name: getattr(_scripts, name).replace(str(_scripts.BATCH_ENTRIES), str(entries))
+        for name in ("READ", "READ_AHEAD")
+    }
+    set_constants(assign, BATCH_ENTRIES=entries, **scripts)
 
 
 def slow_sink(seconds):

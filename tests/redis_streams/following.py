@@ -23,11 +23,15 @@ def source_fixture(client, monkeypatch):
     """Creates a source that stops when it has read the stream, and has no more output."""
     stop = threading.Event()
 
+    def sleep(seconds):
+        if seconds:  # A pause of 0 s only separates the batches that were read ahead.
+            stop.set()
+
     def create(query=MINUTES, name="test", retention=None, **options):
         stop.clear()
         return results(query, client, "events", name=name, retention=retention, stop=stop, **options)
 
-    monkeypatch.setattr("flocktime.stream.redis._collecting.steps.time", SimpleNamespace(sleep=lambda _: stop.set()))
+    monkeypatch.setattr("flocktime.stream.redis._collecting.steps.time", SimpleNamespace(sleep=sleep))
     monkeypatch.setattr(transactions, "RETRY_S", 0.01)
     set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)
     return create

@@ -1,15 +1,33 @@
 """The batches of a backlog share round trips to a distant Redis, as far as the link allows."""
 
+import asyncio
 import logging
+import threading
+from contextlib import aclosing
 
 import fakeredis
 import pytest
 import redis
+import redis.asyncio
 
 from flocktime import Clock
-from flocktime.stream.redis import Writer
+from flocktime.stream.redis import Writer, results, results_async
 from flocktime.stream.redis._pace import REQUEST_BATCHES, REQUEST_BYTES, Pace
-from tests.redis_streams.collecting import FAR, PATIENCE_S, set_constants, stored_events
+from tests.addresses import free_port
+from tests.redis_streams.collecting import (
+    CHECKPOINT,
+    COUNT,
+    FAR,
+    PAST,
+    PATIENCE_S,
+    backup,
+    calls,
+    fill,
+    restore,
+    set_batch_entries,
+    set_constants,
+    stored_events,
+)
 from tests.redis_streams.server import connect
 from tests.waiting import until
 
@@ -140,3 +158,119 @@ def test_a_warning_that_overflows_the_buffer_stops_nothing(server, client, monke
     server.start()
     writer.flush(PATIENCE_S)
     assert stored_events(client)[0] == {"n": 1}
+
+
+@pytest.fixture
+def backlog(client, requests, monkeypatch):
+    """Ten batches of ten entries each, for a collector that seems to be far away."""
+    set_batch_entries(monkeypatch.setattr, 10)
+    fill(client, 100, start=PAST)
+
+
+def test_a_collector_reads_a_backlog_in_one_request(client, collect, backlog, requests):
+    """The first batch reveals the backlog. The request leaves no fields behind."""
+    collect().reach(100).stop()
+    assert len(requests) == 1
+    assert not [field for field in client.hkeys(CHECKPOINT) if field.startswith(b"ahead")]
+
+
+def test_reading_ahead_ends_at_the_limit_of_bytes(client, collect, requests):
+    """The small entries of the first batch suggest a long request, but the later entries are large."""
+    fill(client, 500, start=PAST)
+    fill(client, 1800, start=PAST + 1, body="x" * 2500)
+    fill(client, 6000, start=PAST + 2)
+    collect().reach(8300).stop()
+    assert requests[0] == REQUEST_BATCHES + 1
+    assert len(requests) > 1  # The backlog has fewer batches than the first request has scripts.
+
+
+def test_a_server_with_small_output_buffers_is_read(client, collect, requests, caplog):
+    """The server closes the connection of a request whose replies are too large. A single batch fits."""
+    fill(client, 500, start=PAST)
+    fill(client, 1500, start=PAST + 1, body="x" * 2500)
+    client.config_set("client-output-buffer-limit", "normal 100kb 0 0")
+    collector = collect().until(lambda: "retrying" in caplog.text)
+    client.config_set("client-output-buffer-limit", "normal 400kb 0 0")
+    collector.reach(2000)
+    assert requests
+
+
+def test_a_stop_discards_the_batches_that_were_read_ahead(client, collect, backlog):
+    """The collector finishes only its current batch, and its successor reads the others again."""
+    stop = threading.Event()
+    seen = []
+
+    def where(record):
+        seen.append(record)
+        if len(seen) == 15:
+            stop.set()
+        return True
+
+    assert not list(results(COUNT, client, "events", name="test", retention=None, where=where, stop=stop))
+    assert len(seen) == 20
+    collect().reach(100)
+
+
+def test_a_failover_within_a_request_is_noticed(client, collect, backlog, monkeypatch):
+    """A cluster's client sends the last script to the new primary, which lacks entries that the other scripts have read."""
+    execute = redis.client.Pipeline.execute
+
+    def fail_over(pipeline, **options):
+        monkeypatch.setattr(redis.client.Pipeline, "execute", execute)
+        replica = backup(client)
+        fill(client, 5, start=PAST)
+        command, command_options = pipeline.command_stack.pop()
+        replies = execute(pipeline, **options)
+        restore(client, replica)
+        return [*replies, client.execute_command(*command, **command_options)]
+
+    set_constants(monkeypatch.setattr, SAVE_EVERY_S=3600)
+    monkeypatch.setattr(redis.client.Pipeline, "execute", fail_over)
+    collect().reach(100).stop()
+
+
+async def count_with_turns(client):
+    """Return the first pane's count, and how many records were read between two turns of another task."""
+    seen = []
+    reads = [0]
+
+    async def take_turns():
+        while True:
+            await asyncio.sleep(0)
+            reads.append(len(seen))
+            seen.clear()
+
+    def where(record):
+        seen.append(record)
+        return True
+
+    other = asyncio.create_task(take_turns())
+    panes = results_async(COUNT, client, "events", name="async", retention=None, where=where)
+    async with asyncio.timeout(PATIENCE_S), client, aclosing(panes):
+        pane = await anext(panes)
+    other.cancel()
+    return pane.value["n"], max(reads)
+
+
+def test_other_tasks_run_between_the_batches(server, client, backlog):
+    """Reading ahead blocks the event loop no longer than one batch does."""
+    assert asyncio.run(count_with_turns(redis.asyncio.Redis.from_url(server.url))) == (100, 10)
+    assert calls(client, "hdel") == 2  # One request has read ahead, and the lease was released.
+
+
+def test_a_cluster_carries_a_backlog(start_server, collect, monkeypatch, caplog):
+    """The pipelines of a cluster's clients are separate classes."""
+    set_constants(monkeypatch.setattr, **FAR)
+    set_batch_entries(monkeypatch.setattr, 10)
+    node = start_server("--cluster-enabled", "yes", "--cluster-port", free_port(), "--cluster-announce-ip", "127.0.0.1")
+    node.client.execute_command("CLUSTER", "ADDSLOTSRANGE", 0, 16_383)
+    until(lambda: node.client.cluster("INFO")["cluster_state"] == "ok")
+    fill(node.client, 100, start=PAST)
+    with redis.RedisCluster.from_url(node.url, decode_responses=True, socket_timeout=PATIENCE_S) as cluster:
+        collect(client=cluster).reach(100).stop()
+        asynchronous = redis.asyncio.RedisCluster.from_url(node.url, decode_responses=True, socket_timeout=PATIENCE_S)
+        assert asyncio.run(count_with_turns(asynchronous)) == (100, 10)
+        assert calls(node.client, "hdel") == 4
+        write_backlog(Writer(cluster, "events", clock=Clock()), node.client, [{"n": n} for n in range(100)])
+    assert stored_events(node.client)[100:] == [{"n": n} for n in range(100)]
+    assert not caplog.messages

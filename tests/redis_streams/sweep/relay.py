@@ -34,6 +34,7 @@ class Relay:
         self._fault = fault
         self._remaining = number
         self._is_armed = False
+        self._containing = b""
         self._refuses_connection = False
         self._is_closed = False
         #: The number of requests to both servers, without handshakes.
@@ -46,7 +47,9 @@ class Relay:
         self._acceptors = [_start_thread(self._accept, server) for server in addresses]
 
     @contextmanager
-    def armed(self):
+    def armed(self, containing=b""):
+        """Within the block, a request that contains these bytes can fail."""
+        self._containing = containing
         self._is_armed = True
         try:
             yield
@@ -149,7 +152,7 @@ class Relay:
             if self._refuses_connection and server == POSTGRES:
                 self._refuses_connection = False
                 return self._fault
-            if not self._is_armed or server != self._fault.server:
+            if not self._is_armed or server != self._fault.server or self._containing not in request:
                 return _NO_FAULT
             self._remaining -= 1
             if self._remaining != 0:

@@ -81,6 +81,18 @@ def _resume(trial):
     trial.check_table()
 
 
+def _add_backlog(trial):
+    trial.collect(STEPS[:1])
+    for step in STEPS[1:]:
+        step.add_to(trial.redis)
+
+
+def _read_backlog(trial):
+    with trial.relay.armed(containing=b"ahead_cursor"):
+        trial.collect([])
+    trial.check_table()
+
+
 def _lose_rows(trial):
     trial.collect(STEPS[:1])
     backup = DatabaseBackup(trial.database)
@@ -105,5 +117,7 @@ RESEND = Scenario("resend", _write_with_loss)
 FIRST_START = Scenario("first-start", _start, prepare=_add_entries)
 #: A collector resumes with open windows, trims the stream, and closes some windows.
 RESUME = Scenario("resume", _resume, prepare=_open_windows)
+#: A collector reads several batches in one request. Only the scripts of such requests fail.
+READ_BACKLOG = Scenario("read-backlog", _read_backlog, prepare=_add_backlog)
 #: The database was restored from a backup. A collector must compute the lost rows again before it trims their entries.
 GO_BACK = Scenario("go-back", _compute_again, prepare=_lose_rows)

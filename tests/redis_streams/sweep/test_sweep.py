@@ -9,18 +9,20 @@ from itertools import count, product
 import pytest
 
 from flocktime.stream._table import postgresql_bulk, transactions
-from tests.redis_streams.collecting import FAR, set_constants
+from tests.redis_streams.collecting import FAR, set_batch_entries, set_constants
 from tests.redis_streams.sweep.backups import DatabaseBackup, RedisBackup
 from tests.redis_streams.sweep.checks import check_log
 from tests.redis_streams.sweep.faults import DISTINCT, REDIS, SIMILAR, UNANSWERED, Fault
 from tests.redis_streams.sweep.programs import ASYNC_LOOP, FOLLOW, Program
-from tests.redis_streams.sweep.scenarios import FIRST_START, GO_BACK, RESEND, RESUME, WRITE, WRITE_BACKLOG
+from tests.redis_streams.sweep.scenarios import FIRST_START, GO_BACK, READ_BACKLOG, RESEND, RESUME, WRITE, WRITE_BACKLOG
 from tests.redis_streams.sweep.trial import Trial
 
 pytestmark = [pytest.mark.processes, pytest.mark.parametrize("database", ["postgresql"], indirect=True)]
 
 WRITERS = [WRITE, WRITE_BACKLOG, RESEND]
-SCENARIOS = [*WRITERS, FIRST_START, RESUME, GO_BACK]
+SCENARIOS = [*WRITERS, FIRST_START, RESUME, READ_BACKLOG, GO_BACK]
+#: These scenarios have such small batches that their few events are a backlog.
+BATCH_ENTRIES = {WRITE_BACKLOG: 1, READ_BACKLOG: 8}
 PROGRAMS = [Program(style, retries) for style in (FOLLOW, ASYNC_LOOP) for retries in (False, True)]
 
 CAMPAIGN = list(product(SCENARIOS, PROGRAMS, DISTINCT + SIMILAR))
@@ -30,6 +32,7 @@ DEFAULT = [
     (WRITE_BACKLOG, Program(FOLLOW, retries=True), Fault(REDIS, UNANSWERED)),
     (RESUME, Program(FOLLOW, retries=True), Fault(REDIS, UNANSWERED)),
     (RESUME, Program(ASYNC_LOOP, retries=False), Fault(REDIS, UNANSWERED)),
+    (READ_BACKLOG, Program(ASYNC_LOOP, retries=True), Fault(REDIS, UNANSWERED)),
 ]
 
 
@@ -55,6 +58,8 @@ def is_meaningful(scenario, program, fault):
         return False
     if scenario in WRITERS:  # A writer has no style and no database, and a kill loses its buffer.
         return program.style == FOLLOW and is_redis_failure
+    if scenario == READ_BACKLOG:
+        return fault.server == REDIS
     if scenario == GO_BACK:  # Only follow notices that the database has gone back.
         return program.style == FOLLOW
     return True
@@ -65,8 +70,9 @@ def run_trial(start_server, database, monkeypatch, caplog, scenario, program, fa
     """Runs the scenario while the request with this number fails, and returns whether there was such a request."""
     server = start_server("--stream-node-max-entries", "1")  # Otherwise, a trim would keep all of these few entries.
     set_constants(monkeypatch.setattr, LEASE_S=0.02, SAVE_EVERY_S=3600, CHECK_S=3600, POLL_S=0, RETRY_S=0.01)
-    if scenario == WRITE_BACKLOG:
-        set_constants(monkeypatch.setattr, BATCH_ENTRIES=1, **FAR)
+    if scenario in BATCH_ENTRIES:
+        set_constants(monkeypatch.setattr, **FAR)
+        set_batch_entries(monkeypatch.setattr, BATCH_ENTRIES[scenario])
     monkeypatch.setattr(transactions, "RETRY_S", 0.01)
     with Trial(server, database, program, fault) as faultless:
         scenario.prepare(faultless)

@@ -13,7 +13,8 @@ from tests.redis_streams.sweep.relay import Relay
 STALL_S = 120
 #: One fault ends one collector. A second restart is spare, for a timeout on a busy machine.
 _RESTARTS = 2
-#: How Redis's reply ends if a collector has read all entries.
+#: How Redis's reply begins and ends if a collector has read all entries. A reply that was read ahead begins differently.
+_BATCH = b"*6\r\n"
 _NO_ENTRIES = b"\r\n[]\r\n"
 
 
@@ -115,7 +116,7 @@ class Trial:
                 self._failures.append(failure)
 
     def _take_next_step(self, reply):
-        if not reply.endswith(_NO_ENTRIES):
+        if not (reply.startswith(_BATCH) and reply.endswith(_NO_ENTRIES)):
             return
         if self._steps:
             self._steps.pop(0).add_to(self.redis)

@@ -34,12 +34,13 @@ from flocktime.stream.redis._collecting.checkpoints import Checkpoints, StreamPo
 from flocktime.stream.redis._collecting.following import TableSink
 from flocktime.stream.redis._collecting.gaps import Gaps
 from flocktime.stream.redis._collecting.lease import Displaced, Lease
+from flocktime.stream.redis._collecting.reader import Reader
 from flocktime.stream.redis._collecting.resent import Repeats, relabel_late
 from flocktime.stream.redis._collecting.scan_gaps import trimmed_until_ms
 from flocktime.stream.redis._collecting.sink import CallerSink, Sink
 from flocktime.stream.redis._collecting.steps import Steps, awaited
 from flocktime.stream.redis._entries import Batch, Decoder, Entry, Origins, RecordsDeleted, is_resent, ms_of
-from flocktime.stream.redis._scripts import READ, RESENT
+from flocktime.stream.redis._scripts import RESENT
 from flocktime.stream.times import WrongTime, microseconds
 from flocktime.stream.windows import Session
 
@@ -172,6 +173,7 @@ class Collector:
         A checkpoint includes the undelivered outcomes, so it can be saved between any two deliveries to a slow sink.
         """
         waiting = self._engine.windows.outcomes
+        reader = Reader(self._lease, self._reached)
         is_at_end = False
         save_at = 0.0
         while not self._lease.is_stopped():
@@ -191,7 +193,7 @@ class Collector:
             else:
                 if is_at_end:
                     yield POLL_S
-                batch = Batch.from_reply((yield from self._lease.run_as_owner(READ, self._reached.cursor)))
+                batch = yield from reader.next_batch()
                 self._check(batch)
                 if self._gaps is not None:
                     yield from self._gaps.note_read(batch.now_ms)

@@ -5,6 +5,7 @@ from __future__ import annotations
 import math
 import os
 import shlex
+from collections.abc import Sequence
 from contextlib import suppress
 from typing import TYPE_CHECKING, Any, Final
 
@@ -16,13 +17,17 @@ from flocktime.stream._stopping import LEASE_S, Flag, Stopped
 from flocktime.stream.redis import _scripts as scripts
 from flocktime.stream.redis._client import (
     RETRY_S,
+    Call,
+    checked_replies,
     evaluate,
+    evaluate_all,
     explain_mistake,
     is_timeout,
     leave_replica,
     warn_without_timeout,
 )
 from flocktime.stream.redis._collecting.steps import Steps, awaited
+from flocktime.stream.redis._pace import Pace
 
 if TYPE_CHECKING:
     from flocktime.stream.redis._client import Client
@@ -54,6 +59,7 @@ class Lease:
             so this group protects the query's unread entries.
         reset_command: The shell command that discards the checkpoint.
         length_s: The length of the lease. A standby can take over once this many seconds have passed since the last renewal.
+        pace: The limits for a request that reads ahead.
         stop: The user's flag that ends the collector, even during an outage.
         is_leaving: Whether the collector is shutting down. Failed calls are then not retried.
         process: The id of the process that has made the latest call.
@@ -68,6 +74,7 @@ class Lease:
         self.length_s = LEASE_S
         warn_without_timeout(client, stream)
         self._client = client
+        self.pace = Pace(client)
         self.stop: Flag | None = None
         self.is_leaving = False
         self.process = os.getpid()
@@ -139,6 +146,28 @@ class Lease:
             raise Displaced
         return reply
 
+    def try_as_owner(self, calls: Sequence[Call]) -> Steps[list[Any] | None]:
+        """Run several scripts in one round trip, as one call of ``run_as_owner``. The last script must renew the lease.
+
+        After a failure, pause and return ``None`` instead of retrying, because the request may be too large for the link.
+        """
+        renew_at = monotonic() + RENEW_EVERY_S
+        identity = self._identity()
+        calls = [(script, [*identity, *arguments]) for script, arguments in calls]
+        try:
+            replies = checked_replies((yield from awaited(evaluate_all(self._client, self.stream, self.key, calls))))
+        except Exception as error:
+            yield from self._handle_failure(error, ())
+        else:
+            self._note_answer()
+            self._renew_at = renew_at
+            self._serial += 1
+            if not all(replies):
+                raise Displaced
+            return replies
+        yield from self.pause()
+        return None
+
     def run(self, script: str, *arguments: bytes | str | int) -> Steps[Any]:
         """Run a script, and retry it during an outage."""
         while True:
@@ -148,19 +177,23 @@ class Lease:
                 self._note_answer()
                 return reply
             except Exception as error:
-                raise_interrupt(error)
-                if explanation := explain_mistake(error, self.stream, self.key):
-                    raise type(error)(explanation) from None
                 if script == scripts.CLAIM:
                     self._raise_if_damaged(error)
-                self._is_reachable = False
-                self._has_failed = True
-                # If no call has ever succeeded, do not retry, because the address or the password is probably wrong.
-                if not self._serial:
-                    raise
-                self._warn_of_retry(error, arguments)
-                yield from awaited(leave_replica(self._client, error))
+                yield from self._handle_failure(error, arguments)
             yield from self.pause()
+
+    def _handle_failure(self, error: Exception, arguments: tuple[bytes | str | int, ...]) -> Steps[None]:
+        """Raise an error if a retry cannot help. Otherwise, log the failure and prepare the client for a retry."""
+        raise_interrupt(error)
+        if explanation := explain_mistake(error, self.stream, self.key):
+            raise type(error)(explanation) from None
+        self._is_reachable = False
+        self._has_failed = True
+        # If no call has ever succeeded, do not retry, because the address or the password is probably wrong.
+        if not self._serial:
+            raise error
+        self._warn_of_retry(error, arguments)
+        yield from awaited(leave_replica(self._client, error))
 
     def _note_answer(self) -> None:
         now = monotonic()
@@ -209,7 +242,10 @@ class Lease:
             self.warn("cannot use Redis, retrying: %s", error, every_s=30)
 
     def _evaluate(self, script: str, *arguments: bytes | str | int) -> object:
+        return evaluate(self._client, script, self.stream, self.key, *self._identity(), *arguments)
+
+    def _identity(self) -> tuple[str | int, ...]:
+        """Return the arguments with which each script begins."""
         self.process = os.getpid()
         owner = f"{self._token}-{self.process}"  # A forked child must not use its parent's lease.
-        identity = owner, self._serial, self.group, round(1000 * self.length_s), self.table
-        return evaluate(self._client, script, self.stream, self.key, *identity, *arguments)
+        return owner, self._serial, self.group, round(1000 * self.length_s), self.table

@@ -15,7 +15,15 @@ from flocktime._process.log import logger
 from flocktime._process.monotonic import monotonic
 from flocktime.stream.redis._client import Call, checked_replies, evaluate, evaluate_all
 from flocktime.stream.redis._pace import Pace
-from flocktime.stream.redis._scripts import APPEND, BATCH_BYTES, BATCH_ENTRIES, RESENT, WRITER_KEY_S, key_beside
+from flocktime.stream.redis._scripts import (
+    APPEND,
+    BATCH_BYTES,
+    BATCH_ENTRIES,
+    RESENT,
+    TURN_BYTES,
+    WRITER_KEY_S,
+    key_beside,
+)
 
 if TYPE_CHECKING:
     from flocktime.stream.redis._client import Client
@@ -195,7 +203,10 @@ class Chain:
             if len(links) == 1:
                 replies = [evaluate(self._client, self._script, self._stream, self.key, *links[0], *mark)]
             else:
-                calls: list[Call] = [(self._script, (link.previous, link.token, link.text, *mark)) for link in links]
+                calls: list[Call] = [
+                    (self._script, (link.previous, link.token, link.text.ljust(TURN_BYTES, b"\n"), *mark))
+                    for link in links
+                ]
                 replies = checked_replies(evaluate_all(self._client, self._stream, self.key, calls))
         except Exception as error:
             if "error loading code" not in str(error) or self._script != APPEND:
