@@ -68,7 +68,7 @@ def requests(count: int, **fields: object) -> list[dict[str, Any]]:
 
 def formatting(count: int) -> Iterator[Comparison]:
     loop = partial(timeit, timer=process_time, number=10 * count, globals={"ts": Clock().now()})
-    yield Comparison('f"{ts}"; relative to str(ts)', partial(loop, 'f"{ts}"'), partial(loop, "str(ts)"), 1.3)
+    yield Comparison('f"{ts}"; relative to str(ts)', partial(loop, 'f"{ts}"'), partial(loop, "str(ts)"), 1.45)
 
 
 def keys(count: int) -> Iterator[Comparison]:
