@@ -17,7 +17,7 @@ PATIENCE_S = 30
 #: An asyncio loop skips that release if its last save takes longer than ``GRACE_S``.
 QUICK = {"LEASE_S": 3600, "GRACE_S": PATIENCE_S, "SAVE_EVERY_S": 0.02, "POLL_S": 0.01, "RETRY_S": 0.02}
 #: Batches share a request as if Redis were far away on a fast link, whatever the round trips really take.
-FAR = {"WAIT_PER_BATCH_S": 1e-9, "REQUEST_S": 1e6}
+FAR = {"WAIT_PER_BATCH_S": 1e-9, "REQUEST_S": 1e6, "TRIAL_BATCHES": 32, "SINGLE_READS": 0}
 #: A whole minute about an hour ago, in milliseconds.
 PAST = (int(time.time()) // 60 - 60) * 60_000
 CHECKPOINT = "flocktime:checkpoint:{events}:test"

@@ -12,7 +12,8 @@ import redis.asyncio
 
 from flocktime import Clock
 from flocktime.stream.redis import Writer, results, results_async
-from flocktime.stream.redis._pace import REQUEST_BATCHES, REQUEST_BYTES, Pace
+from flocktime.stream.redis._pace import REQUEST_BATCHES, REQUEST_BYTES, Pace, Trial
+from flocktime.stream.redis._scripts import TURN_BYTES
 from tests.addresses import free_port
 from tests.redis_streams.collecting import (
     CHECKPOINT,
@@ -89,6 +90,19 @@ def test_a_size_that_fails_is_avoided():
     sent = simulate(0.1, 1e9, fails_above=10 * BATCH)
     assert sent[sent.index(0) + 1] == 1
     assert sent.count(0) <= 4
+
+
+@pytest.mark.parametrize(("bytes_per_s", "limit"), [(32_000, 1.35), (125_000, 1.1), (1e8, 0.05)])
+def test_reading_ahead_is_hardly_slower_on_a_slow_uplink(bytes_per_s, limit):
+    """The limits are relative to single reads, which upload no padding."""
+    trial, read, total_s = Trial(), 1, 0.0
+    trial.note_reply(1, 0.1)
+    while read < 2000:
+        batches = min(trial.batches, REQUEST_BATCHES)
+        took_s = 0.1 if batches == 1 else 0.1 + batches * TURN_BYTES / bytes_per_s
+        trial.note_reply(batches, took_s)
+        read, total_s = read + batches, total_s + took_s
+    assert total_s / (0.1 * read) < limit
 
 
 def write_backlog(writer, client, events):

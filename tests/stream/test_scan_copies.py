@@ -45,6 +45,12 @@ class Shared(Plain):
         return self
 
 
+@dataclass
+class Restored(Plain):
+    def __setstate__(self, state):
+        self.__dict__ = state
+
+
 def scanned(records):
     """Return the records as ``step`` has received them."""
     query = fs.Stream(time=lambda _: 0, unit="s").scan(lambda _, record: (None, record), expire=None)
@@ -65,7 +71,7 @@ def test_a_source_may_modify_a_part_of_a_record_that_it_has_yielded(wrap):
     assert scanned(source()) == [wrap([1])]
 
 
-@pytest.mark.parametrize("kind", [Plain, Slotted, Mixed, Shared])
+@pytest.mark.parametrize("kind", [Plain, Slotted, Mixed, Shared, Restored])
 def test_a_source_may_reuse_a_flat_object(kind):
     """Each record keeps its own values."""
 

@@ -15,6 +15,11 @@ from flocktime.stream.kafka import _pace, _reader
 from tests.kafka_fake.cluster import START_MS, Cluster
 
 COUNTS = fs.Stream(time="at", unit="ms", max_delay=1).window(fs.Tumbling(10), by="key").agg(n=fs.count())
+WIDE = (
+    fs.Stream(time="at", unit="ms", max_delay=1)
+    .window(fs.Tumbling(10), by="key")
+    .agg(text=fs.first(lambda _: "x" * 2000))
+)
 #: The most messages in a poll. The product's limit would make these tests slow.
 POLL = 100
 PARTITIONS = 4
@@ -84,9 +89,9 @@ def commits(cluster, monkeypatch):
     return sizes
 
 
-def follow(cluster, database, seconds=8, **options):
+def follow(cluster, database, seconds=8, query=COUNTS, **options):
     with database.table(run=None) as table:
-        table.follow(cluster.results(COUNTS, seconds, **options))
+        table.follow(cluster.results(query, seconds, **options))
 
 
 def closed_rows(database):
@@ -108,6 +113,13 @@ def test_a_backlog_begins_with_a_large_transaction(cluster, database, commits):
     cluster.send_backlog()
     follow(cluster, database)
     assert commits[0] > 4 * POLL
+
+
+def test_a_backlog_of_wide_rows_begins_with_a_small_transaction(cluster, database, commits):
+    """The link has not been measured yet, and a stop must wait for the transaction."""
+    cluster.send_backlog()
+    follow(cluster, database, query=WIDE)
+    assert commits[0] * 2000 <= 250_000
 
 
 def test_the_last_messages_of_a_backlog_share_its_transaction(cluster, database, commits):

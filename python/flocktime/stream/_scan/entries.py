@@ -26,6 +26,17 @@ IMMUTABLE: Final[set[Any]] = {*SCALARS, Decimal, Timestamp, date, datetime, time
 #: The timestamp of a key whose state includes no record yet.
 NEVER_STEPPED: Final = -1
 
+#: A class that defines any of these methods can make a shallow copy share its state with the original.
+_COPYING_METHODS: Final = (
+    "__new__",
+    "__copy__",
+    "__deepcopy__",
+    "__getstate__",
+    "__setstate__",
+    "__reduce__",
+    "__reduce_ex__",
+)
+
 _time_of: Final = itemgetter(0)
 _stamp_of: Final = itemgetter(1)
 
@@ -69,7 +80,7 @@ def _has_flat_attributes(value: object) -> bool:
 @lru_cache
 def _has_only_attributes(kind: Any) -> bool:
     """Whether a class has no built-in base with contents, such as ``list``, and does not define how it is copied."""
-    return kind.__new__ is object.__new__ and not hasattr(kind, "__copy__") and not hasattr(kind, "__deepcopy__")
+    return all(getattr(kind, name, None) is getattr(object, name, None) for name in _COPYING_METHODS)
 
 
 def entry_for(record: Any, time: Any, stamp: Timestamp | None, position: int) -> Entry:

@@ -3,17 +3,21 @@
 from __future__ import annotations
 
 import math
-from collections.abc import Collection
+from collections.abc import Collection, Iterable
+from itertools import islice
 from typing import Final, NamedTuple
 
+from flocktime._process.interrupts import raise_interrupt
 from flocktime._process.monotonic import monotonic
 from flocktime.stream.kafka._work import Work
+from flocktime.stream.outcomes import Pane
 
 #: The number of items in the first step, and the most items in a step, except in a backlog of ``follow``.
 FIRST: Final = 32
 MOST: Final = 10_000
-#: If ``follow`` starts with a backlog, its first step has this many panes. Typical rows then take 4 s at 1 Mbit/s.
+#: If ``follow`` starts with a backlog, its first step has at most so many panes and characters, which take 2 s at 1 Mbit/s.
 FIRST_IN_BACKLOG: Final = 5_000
+FIRST_LENGTH: Final = 250_000
 #: The smallest time budget of a step. It is short, so that a stop is noticed soon.
 BUDGET_S: Final = 0.5
 #: A probe moves the budget into this range, in multiples of the overhead. A full step takes about half of the budget, so the
@@ -80,6 +84,14 @@ class Pace:
         """Begin with a large step, unless a step was measured already. The items must not be slow to handle."""
         if not self._has_measured:
             self.size = min(FIRST_IN_BACKLOG, self._MOST)
+
+    def fit_first_step(self, waiting: Iterable[object]) -> None:
+        """Shorten a large first step if its panes are wide, because the link may be slow."""
+        if self._has_measured or self.size <= FIRST:
+            return
+        panes = (item for item in waiting if isinstance(item, Pane))
+        longest = max(map(_length, islice(panes, FIRST)), default=1)
+        self.size = max(FIRST, min(self.size, FIRST_LENGTH // longest))
 
     def took(self, seconds: float, items: int) -> None:
         """Record the duration of a step, and adjust ``size``."""
@@ -165,6 +177,15 @@ class TablePace(Pace):
     def _least_budget_s(self, overhead_s: float) -> float:
         usual_s = super()._least_budget_s(overhead_s)
         return max(usual_s, min(2 * usual_s, self._DOUBLED_UP_TO_S))
+
+
+def _length(pane: Pane) -> int:
+    """Estimate the length of a pane's row."""
+    try:
+        return len(repr((pane.key, pane.value)))
+    except Exception as error:
+        raise_interrupt(error)
+        return FIRST_LENGTH  # The value's class is the user's, so assume the worst.
 
 
 def _overhead(one: Step, other: Step) -> float:

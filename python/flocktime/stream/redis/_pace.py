@@ -19,6 +19,11 @@ REQUEST_S: Final = 0.5
 WAIT_PER_BATCH_S: Final = 0.002
 #: After a large request has failed, each reply raises the limit by this many bytes.
 _RECOVERY_BYTES: Final = 16 * 1024
+#: The batches of the first request that reads ahead, and the factor by which each faster request raises that limit.
+TRIAL_BATCHES: Final = 2
+_GROWTH: Final = 4
+#: If reading ahead was slower than single reads, so many single reads precede the next trial.
+SINGLE_READS: Final = 64
 
 
 class Pace:
@@ -52,3 +57,28 @@ class Pace:
         self.bytes = 0
         if batches > 1:
             self._most_bytes = size // 2
+
+
+class Trial:
+    """A further limit for a collector, which uploads padding to read ahead. On a slow uplink, single reads are faster."""
+
+    def __init__(self) -> None:
+        self._batches = TRIAL_BATCHES
+        self._single_s = math.inf
+        self._singles_left = 0
+
+    @property
+    def batches(self) -> int:
+        """The most batches for the next request."""
+        return 1 if self._singles_left else self._batches
+
+    def note_reply(self, batches: int, took_s: float) -> None:
+        """Adapt the limit to the duration of a request with so many batches."""
+        if batches == 1:
+            self._single_s = took_s
+            self._singles_left = max(self._singles_left - 1, 0)
+        elif took_s > batches * self._single_s:
+            self._batches = TRIAL_BATCHES
+            self._singles_left = SINGLE_READS
+        else:
+            self._batches = max(self._batches, _GROWTH * batches)

@@ -13,6 +13,7 @@ from flocktime.stream.redis._collecting.checkpoints import StreamPosition
 from flocktime.stream.redis._collecting.lease import Lease
 from flocktime.stream.redis._collecting.steps import Steps
 from flocktime.stream.redis._entries import Batch, ReadReply
+from flocktime.stream.redis._pace import Trial
 from flocktime.stream.redis._scripts import END_READING, READ, READ_AHEAD, TURN_BYTES
 
 _PADDING: Final = b" " * TURN_BYTES
@@ -37,6 +38,7 @@ class Reader:
         self._replies: deque[ReadReply] = deque()
         self._latest: Batch | None = None
         self._latest_bytes = 0
+        self._trial = Trial()
 
     def next_batch(self) -> Steps[Batch]:
         """Return the batch after the collector's position. The collector must have added all of the previous batch."""
@@ -59,12 +61,14 @@ class Reader:
         backlog = math.ceil((latest.added - self._reached.position) / len(latest.entries))
         fitting = math.ceil(self._pace.bytes / self._latest_bytes)
         # The stream grows meanwhile. Without spare scripts, the collector would never reach the end of a busy stream.
-        return min(2 * backlog + 1, fitting, self._pace.batches)
+        return min(2 * backlog + 1, fitting, self._pace.batches, self._trial.batches)
 
     def _read_one(self) -> Steps[None]:
         began = monotonic()
         reply = yield from self._lease.run_as_owner(READ, self._reached.cursor)
-        self._pace.note_reply(1, _size(reply), monotonic() - began)
+        took_s = monotonic() - began
+        self._pace.note_reply(1, _size(reply), took_s)
+        self._trial.note_reply(1, took_s)
         self._replies.append(reply)
 
     def _read_ahead(self, batches: int) -> Steps[None]:
@@ -80,7 +84,9 @@ class Reader:
         # The scripts pass their cursor on through Redis. A failover, or a late copy of an earlier request, can disturb it.
         if all(earlier.end == later.start for earlier, later in pairwise(parts)):
             self._replies.extend(part.reply for part in parts if part.reply)
-            self._pace.note_reply(batches, sum(map(_size, self._replies)), monotonic() - began)
+            took_s = monotonic() - began
+            self._pace.note_reply(batches, sum(map(_size, self._replies)), took_s)
+            self._trial.note_reply(batches, took_s)
 
 
 def _size(reply: ReadReply) -> int:
