@@ -5,16 +5,18 @@ import gzip
 import io
 import json
 import lzma
+import random
 import shlex
 import subprocess
 import sys
 import tracemalloc
+from contextlib import suppress
 from pathlib import Path
 
 import pytest
 
 from flocktime._backend import BACKEND
-from flocktime._parsing.files import encoding_of, unpacked
+from flocktime._parsing.files import CannotDecompress, encoding_of, unpacked
 from flocktime.cli.main import main
 from flocktime.replay import Limits, LogError, _reading, read_log
 from flocktime.replay._formats import _otlp_lines
@@ -126,6 +128,79 @@ def test_damage_is_a_log_error(library):
     """Commands print that error as one line, whereas the codec's own error would end them with a traceback."""
     Path("input").write_bytes(library.compress(b"text")[:10] + b"\xff" * 200)
     with pytest.raises(LogError, match="it is damaged"):
+        read_log("input")
+
+
+@every_library
+def test_no_damaged_byte_goes_unnoticed(library):
+    """The content is complete, or an error says that it is not. That includes the magic bytes of each stream."""
+    options = {}
+    if library.__name__ == "compression.zstd":
+        options = {"options": {library.CompressionParameter.checksum_flag: 1}}
+    packed = library.compress(LOG.encode(), **options) * 3
+    for index, byte in enumerate(packed):
+        for wrong in (0, byte ^ 1, byte ^ 0xFF):
+            damaged = packed[:index] + bytes([wrong]) + packed[index + 1 :]
+            with suppress(CannotDecompress):
+                assert b"".join(unpacked(io.BytesIO(damaged), 50)) == LOG.encode() * 3, (index, wrong)
+
+
+@pytest.mark.parametrize("library", [bz2, lzma], ids=["bz2", "lzma"])
+@pytest.mark.parametrize("padding", [b"", bytes(8), bytes(300_000), b"\n"], ids=len)
+def test_padding_and_empty_streams_do_not_end_a_file(library, padding):
+    """The xz format allows zeros between streams."""
+    packed = (library.compress(LOG.encode()) + padding + library.compress(b"")) * 2 + padding
+    assert b"".join(unpacked(io.BytesIO(packed), 7)) == LOG.encode() * 2
+
+
+@pytest.mark.skipif(sys.version_info < (3, 14), reason="Python reads zstd since 3.14")
+def test_a_file_of_pzstd_is_read():
+    """A skippable frame precedes each frame, and contains its size."""
+    frame = zstd.compress(LOG.encode())
+    packed = b"P*M\x18\4\0\0\0" + len(frame).to_bytes(4, "little") + frame
+    assert b"".join(unpacked(io.BytesIO(packed * 2), 1000)) == LOG.encode() * 2
+
+
+@pytest.mark.parametrize("start", [None, b"A\0", b"\0A\0", b"A\0\0\0"], ids=["lzma", "le", "be", "32"])
+def test_binary_data_with_an_early_zero_is_skipped(start, capsys):
+    """Such a file in a directory of logs is not taken for UTF-16 or UTF-32."""
+    noise = random.Random(1).randbytes(3000)
+    Path("app.log").write_text(LOG, encoding="utf-8", newline="")
+    Path("other").write_bytes(start + noise if start else lzma.compress(noise, lzma.FORMAT_ALONE))
+    assert main(["merge", "--no-prefix", "."]) == 0
+    output, errors = capsys.readouterr()
+    assert output == LOG
+    assert "other: skipped as binary" in errors
+
+
+@every_library
+@pytest.mark.parametrize("command", ["replay", "deskew", "tail"])
+@pytest.mark.parametrize("long", [1, 1 << 20], ids=["long", "short"])
+def test_a_cut_between_two_lines_is_reported(library, command, long, monkeypatch, capsys):
+    """The readable part looks like a complete file. Both readers add a note, and neither fails."""
+    monkeypatch.setattr(_reading, "LONG", long)
+    arguments = [command, "input", *(["--output", "output"] if command == "deskew" else [])]
+    start = library.compress(traces(range(1, 6)).encode())
+    Path("input").write_bytes(start)
+    code = main(arguments)
+    Path("input").write_bytes(start + library.compress(traces([6]).encode())[:12])
+    assert main(arguments) == code
+    assert "".join(capsys.readouterr()).count("input: it is cut off") == 1
+
+
+@pytest.mark.parametrize("form", ['{0} shop {{"shop":{1}}}\n', 'shop {{"shop":{1}}} {0}\n'])
+def test_a_long_line_keeps_its_vector_clock(form):
+    """The clock may be at either end."""
+    messages = ["works", "works", "y" * 1_500_000, "ends"]
+    log = "".join(form.format(message, number) for number, message in enumerate(messages, 1))
+    Path("input").write_bytes(gzip.compress(log.encode()))
+    assert len(read_log("input").events) == 4
+
+
+def test_the_collector_is_told_not_to_compress():
+    """With ``compression: zstd``, its file exporter writes a length before each frame."""
+    Path("input").write_bytes(b"\0\0\1\xca\x28\xb5\x2f\xfd" + random.Random(1).randbytes(454))
+    with pytest.raises(LogError, match="file exporter must write JSON without compression"):
         read_log("input")
 
 

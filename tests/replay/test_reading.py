@@ -125,9 +125,9 @@ def test_a_character_between_two_pieces(tmp_path: Path, monkeypatch: pytest.Monk
 
 
 def test_a_line_is_cut_at_a_limit(tmp_path: Path) -> None:
-    """The rest of a very long line is ignored, and a note says so."""
+    """The middle of a very long line is ignored, and a note says so."""
     path = tmp_path / "log"
     path.write_text("x" * (texts.MAX_LINE + 70_000) + "\ny\n" + "z" * texts.MAX_LINE + "\n")
     text = Text(path, Limits())
-    assert [len(line) for line in text.lines()] == [texts.MAX_LINE + 1, 1, texts.MAX_LINE]
+    assert [len(line) for line in text.lines()] == [texts.MAX_LINE, 1, texts.MAX_LINE]
     assert text.notes() == [f"1 line(s) cut, first at {path}:1: longer than {texts.MAX_LINE} characters"]

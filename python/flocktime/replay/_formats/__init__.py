@@ -154,7 +154,7 @@ def _read(text: Text, pattern: str | None, limits: Limits) -> File:
     if not text.head.strip():
         if any(piece.strip() for piece in text.pieces()):
             raise LogError(f"the log begins with at least {len(text.head)} characters of white space: remove them")
-        raise LogError("the log is empty")
+        raise LogError("; ".join(("the log is empty", *text.notes())))
     if pattern is not None or shiviz.recognises(text):  # only a log with vector clocks has a pattern
         return shiviz.read(text, limits, pattern)
     if json_spans.recognises(text):

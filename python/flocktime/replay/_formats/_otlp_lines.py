@@ -145,6 +145,7 @@ class Lines:
         self._leading = 0  # The number of consecutive unusual lines at the beginning of the file.
         # The Python readers for unusual lines, with one entry for each file opened so far.
         self._files: list[tuple[Text, Documents]] = []
+        self._cut_off: list[str] = []  # The notes about compressed files that end too early.
         self._possible_devices = set[Origin]()  # the processes that may be browsers or phones
         # The processes that may have to be split into one process per browser or phone session. Python parses their lines,
         # because the compiled backend assumes one process per OTLP resource.
@@ -235,7 +236,7 @@ class Lines:
 
     def notes(self) -> list[str]:
         """Remarks on what was ignored."""
-        return [note for text, found in self._files for note in text.notes() + found.notes()]
+        return [note for text, found in self._files for note in text.notes() + found.notes()] + self._cut_off
 
     def _open(self, file: FilePath) -> Iterator[bytes]:
         """Begin the next file, and return its pieces.
@@ -243,7 +244,7 @@ class Lines:
         A small file that is indented or not UTF-8, such as a download from a trace viewer, becomes a single line of UTF-8.
         Otherwise the fallback reader would take over, and apply its size limits to the large files beside it.
         """
-        pieces = contents(file, PIECE, self._on_read)
+        pieces = contents(file, PIECE, self._on_read, self._cut_off)
         first = next(pieces, b"")
         self._line = self._leading = 0
         self._is_joined = needs_joining(file, first)

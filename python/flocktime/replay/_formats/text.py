@@ -23,7 +23,7 @@ STDIN: Final = Path("/dev/stdin")
 #: Number of bytes that are read at once. The format is recognised by the first piece.
 PIECE: Final = 1 << 16
 
-#: ``Text.lines`` truncates lines to about this many characters.
+#: ``Text.lines`` shortens lines to about this many characters. It keeps both ends, because either may contain a vector clock.
 MAX_LINE: Final = 1 << 20
 
 _JSON_NAME: Final = re.compile(r"\.(nd)?jsonl?\b", re.IGNORECASE)
@@ -95,9 +95,10 @@ class Text:
         self._on_read = on_read
         self._not_utf_8 = Ignored("line(s) with bytes that are not UTF-8, which are read as \\xNN")
         self._cut = Ignored("line(s) cut")
+        self._cut_off: list[str] = []
         if isinstance(source, str | os.PathLike):
             self.file = name_of(source)
-            self._pieces = self._read(Path(source), limits)
+            self._pieces = self._read(source, limits)
         else:
             self.file = ""
             self._pieces = _joined(source)
@@ -111,13 +112,14 @@ class Text:
         return chain((self.head,), self._pieces)
 
     def lines(self) -> Iterator[str]:
-        """Yield all lines, without their line endings. Very long lines may be truncated (see ``MAX_LINE``)."""
+        """Yield all lines, without their line endings. Very long lines may be shortened (see ``MAX_LINE``)."""
         rest, number = "", 1
         is_cut = False
         for piece in self.pieces():
             first, *others = piece.split("\n")
-            rest += first[: MAX_LINE + 1 - len(rest)]
-            if first and len(rest) > MAX_LINE:
+            rest += first
+            if len(rest) > MAX_LINE:
+                rest = rest[: MAX_LINE // 2] + rest[-MAX_LINE // 2 :]
                 is_cut = True
             if not others:
                 continue
@@ -135,13 +137,13 @@ class Text:
             yield rest
 
     def notes(self) -> list[str]:
-        """Return the report's notes about invalid UTF-8 and truncated lines."""
-        return self._not_utf_8.notes() + self._cut.notes()
+        """Return the report's notes about invalid UTF-8, shortened lines and a missing end."""
+        return self._not_utf_8.notes() + self._cut.notes() + self._cut_off
 
-    def _read(self, path: Path, limits: Limits) -> Iterator[str]:
+    def _read(self, source: FilePath, limits: Limits) -> Iterator[str]:
         size, line = 0, 1
         decoder: IncrementalDecoder | None = None
-        for data in contents(path, PIECE, self._on_read):
+        for data in contents(source, PIECE, self._on_read, self._cut_off):
             size += len(data)
             if size > limits.max_mib << 20:
                 raise LogError(f"the file is larger than {limits.max_mib} MiB: raise max_mib (--max-mib)")
@@ -167,15 +169,18 @@ class Text:
         return _NOT_UTF_8.sub(_escaped, text)
 
 
-def contents(file: FilePath, size: int, on_read: OnRead | None = None) -> Iterator[bytes]:
+def contents(
+    file: FilePath, size: int, on_read: OnRead | None = None, notes: list[str] | None = None
+) -> Iterator[bytes]:
     """Yield the decompressed content of a file in pieces of at most ``size`` bytes.
 
     Leading zero bytes are skipped if ``_HOLE`` matches. They can appear if a file is truncated while its writer has it open.
+    If compressed data ends too early, a note is added to ``notes``. That is no error, because the file may still be growing.
 
     Raises:
         LogError: the file cannot be read.
     """
-    pieces = _decompressed(file, size, on_read)
+    pieces = _decompressed(file, size, on_read, notes)
     first = next(pieces, b"")
     if _HOLE.match(first):
         stripped = (piece.lstrip(b"\0") for piece in chain([first], pieces))
@@ -185,7 +190,7 @@ def contents(file: FilePath, size: int, on_read: OnRead | None = None) -> Iterat
     yield from pieces
 
 
-def _decompressed(file: FilePath, size: int, on_read: OnRead | None) -> Iterator[bytes]:
+def _decompressed(file: FilePath, size: int, on_read: OnRead | None, notes: list[str] | None) -> Iterator[bytes]:
     path = Path(file)
     try:
         # Use descriptor 0 directly, because opening /dev/stdin fails if the parent process has passed a socket as standard input.
@@ -193,8 +198,9 @@ def _decompressed(file: FilePath, size: int, on_read: OnRead | None) -> Iterator
             if path == STDIN and opened.seekable():  # Rewind a redirected file, which may have been read before.
                 opened.seek(0)
             yield from unpacked(opened, size, on_read)
-    except CutOff:
-        return  # As in an uncompressed file that is still being written, the reader reports the incomplete last document.
+    except CutOff as error:
+        if notes is not None:
+            notes.append(f"{name_of(file)}: {error}. Unless the file is still being written, copy it again")
     except CannotDecompress as error:
         raise LogError(str(error)) from None
     except IsADirectoryError:

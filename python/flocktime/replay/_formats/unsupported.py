@@ -12,7 +12,7 @@ _READABLE: Final = (
 _MERGE: Final = "To put ordinary logs in order, use flocktime merge"
 UNKNOWN: Final = (
     f"unknown format: {_READABLE}. For a vector-clock log with another layout, pass a pattern (replay --pattern). "
-    f"{_MERGE}"
+    f"The OpenTelemetry collector's file exporter must write JSON without compression. {_MERGE}"
 )
 _OTHER_JSON: Final = f"unknown format: {_READABLE}. {_MERGE}"
 _LOG_LINE: Final = f"an ordinary log, not a trace: {_READABLE}. {_MERGE}"
