@@ -2,9 +2,12 @@
 
 from __future__ import annotations
 
+import re
+import shlex
+
 import pytest
 
-from flocktime.cli.main import main
+from flocktime.cli.main import _parser, main
 
 COMMANDS = (
     "demo",
@@ -49,6 +52,13 @@ def test_misspelt_names(line: str, message: str, capsys: pytest.CaptureFixture[s
         "compare results.db calls_1 calls_2 --password hunter2",
         "compare results.db calls_1 calls_2 --url=redis://:hunter2@cache/0",
         "node --listen 127.0.0.1:0 --key hunter2",
+        "status --password hunter2",
+        "status --token hunter2 7701",
+        "status -p hunter2",
+        "status 7701 -phunter2",
+        "key --password hunter2",
+        "inspect --password hunter2",
+        "--password hunter2 status",
     ],
 )
 def test_the_value_of_an_unknown_option_is_not_shown(line: str, capsys: pytest.CaptureFixture[str]) -> None:
@@ -56,8 +66,35 @@ def test_the_value_of_an_unknown_option_is_not_shown(line: str, capsys: pytest.C
     with pytest.raises(SystemExit):
         main(line.split())
     err = capsys.readouterr().err
-    assert "unrecognized arguments: --" in err
+    assert f"unrecognized arguments: {re.search(r'--(?!listen)[a-z]+|(?<= )-p', line)[0]}" in err
     assert "hunter2" not in err
+
+
+@pytest.mark.parametrize(
+    ("line", "command", "message"),
+    [
+        ("node --listen 127.0.0.1:0 --peers nowhere", "node", "--peers, maybe you meant --peer?"),
+        ("node --lissten 127.0.0.1:0", "node", "--lissten, maybe you meant --listen?"),
+        ("key new --idd 5", "key new", "--idd, maybe you meant --id?"),
+        ("key new surplus", "key new", "surplus"),
+    ],
+)
+def test_a_mistake_shows_its_commands_usage(
+    line: str, command: str, message: str, capsys: pytest.CaptureFixture[str]
+) -> None:
+    """A misspelt option is named, even if a required option is missing as a result."""
+    with pytest.raises(SystemExit):
+        main(line.split())
+    err = capsys.readouterr().err
+    assert err.startswith(f"usage: flocktime {command} ")
+    assert err.endswith(f"unrecognized arguments: {message}\n")
+
+
+@pytest.mark.parametrize("line", ["--grep '--retries=3 failed'", "--grep '-v x'", "--grep=--x", "-- --odd.log -x"])
+def test_a_value_may_resemble_an_option(line: str) -> None:
+    """As in argparse, a space, an equals sign or ``--`` marks it as a value."""
+    options = _parser("merge").parse_args(["merge", *shlex.split(line)])
+    assert options.grep or options.logs == ["--odd.log", "-x"]
 
 
 def test_status_has_its_own_exit_code(capsys: pytest.CaptureFixture[str]) -> None:
