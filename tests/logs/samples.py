@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import re
 from datetime import UTC, datetime, timedelta
 
 from flocktime import Timestamp
@@ -63,3 +64,17 @@ def steps(output):
 
 
 TICKS = [stamped(step) for step in range(0, 9, 2)]
+
+
+def order(result):
+    """The numbers after ``#`` in the output of a merge that has succeeded."""
+    code, output, errors = result
+    assert code == 0, errors
+    return [int(number) for number in re.findall(rb"#(\d+)", output)]
+
+
+def refusal(result):
+    """The message of a merge that has printed nothing."""
+    code, output, errors = result
+    assert (code, output) == (2, b"")
+    return errors

@@ -10,6 +10,8 @@ from pathlib import Path
 
 import pytest
 
+from tests.logs.samples import order, refusal
+
 TEN = 1_783_936_800  # 2026-07-13 10:00:00 UTC
 WRAPPERS = {
     "compose": lambda time, text: f"worker-1  | 2026-07-13T{time}000Z {text}",
@@ -26,18 +28,6 @@ WRAPPERS = {
         }
     ),
 }
-
-
-def order(result):
-    code, output, errors = result
-    assert code == 0, errors
-    return [int(number) for number in re.findall(rb"#(\d+)", output)]
-
-
-def refusal(result):
-    code, output, errors = result
-    assert (code, output) == (2, b"")
-    return errors
 
 
 def proxy(*times, day="2026-07-13"):

@@ -1,10 +1,12 @@
-"""Refuses to merge if the output depends on an ambiguous zone or date."""
+"""Refuses to merge if the output depends on an ambiguous zone or date, or on a missing zone that is probably not UTC."""
 
 from __future__ import annotations
 
+import time
 from collections.abc import Sequence
+from datetime import UTC
 
-from flocktime._logs.times import HOUR_US
+from flocktime._logs.times import HOUR_US, JITTER_US, SECOND_US
 from flocktime._logs.zones import AMBIGUOUS, ANY_ZONE, CERTAIN, Span
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.time_range import TimeRange
@@ -51,6 +53,50 @@ def check_zones(logs: Sequence[Log], selection: TimeRange, *, has_default_zone: 
                 f"{listed(affected)}: the time zone {zone} is ambiguous or unknown, and its meaning could change the output. "
                 "State the zone with --timezone FILE=ZONE, such as America/Chicago, Europe/London or UTC+05:30"
             )
+
+
+def check_missing_zones(logs: Sequence[Log], selection: TimeRange) -> None:
+    """Raise ``CommandError`` if times were read as UTC against the evidence, and are compared with times that have a zone."""
+    guessed_us: dict[Log, int] = {}
+    certain_us: list[int] = []
+    has_other_zone = False
+    for log in logs:
+        is_utc_assumed = log.keys.times.zone is UTC and not log.keys.times.is_zone_given
+        for last_us, times in log.keys.last_times():
+            if times and times.states_other_zone:
+                has_other_zone = True
+            if times and times.lacks_zone and is_utc_assumed:
+                guessed_us[log] = max(last_us, guessed_us.get(log, 0))
+            else:
+                certain_us.append(last_us)
+    if not guessed_us or not (certain_us or selection.fixed_us):
+        return
+    # Only the newest file counts, because among many rotated files, some modification time would fit a zone by chance.
+    newest = max(guessed_us, key=guessed_us.__getitem__)
+    others_end_us = max(certain_us, default=0) if has_other_zone else None
+    if reason := _evidence_against_utc(newest, guessed_us[newest], others_end_us):
+        raise CommandError(
+            f"{name_of(newest.path)}: its times state no zone, and {reason}. "
+            "State the zone with --timezone ZONE or --timezone FILE=ZONE, such as America/New_York or UTC"
+        )
+
+
+def _evidence_against_utc(log: Log, end_us: int, others_end_us: int | None) -> str:
+    """Return why a log that ends at ``end_us``, read as UTC, is probably in another zone, or ``""``.
+
+    ``others_end_us`` is the end of the records with a known zone, or ``None`` if they state no zone other than UTC.
+    """
+    ahead_us = end_us - log.keys.written_us
+    if abs(ahead_us) <= JITTER_US:
+        return ""
+    local = time.localtime(end_us // SECOND_US)
+    if abs(ahead_us - local.tm_gmtoff * SECOND_US) <= JITTER_US:
+        return f"the file's modification time suggests this machine's zone, {local.tm_zone}"
+    if HOUR_US / 2 < ahead_us <= ANY_ZONE[1] * HOUR_US and "date" not in log.keys.times.assumed:
+        return "in UTC, its last record would be later than the file's modification time"
+    if others_end_us is not None and abs(end_us - others_end_us) > JITTER_US:
+        return "other records state a zone that is not UTC"
+    return ""
 
 
 def _possible(zone: str, span: Span) -> Span:
