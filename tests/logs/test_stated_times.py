@@ -205,3 +205,29 @@ def test_a_range_is_selected_if_the_order_of_day_and_month_is_known_or_irrelevan
     assert order(merge(shop("01/02/2026"), *since)) == []
     fourth_of_march = datetime(2026, 3, 4, 13, tzinfo=UTC).timestamp()
     assert order(merge(shop("03/04/2026", modified=fourth_of_march), "--until", "2026-03-20T00:00Z")) == [1]
+
+
+def iso(seconds):
+    return datetime.fromtimestamp(seconds, UTC).isoformat()
+
+
+HEADER = {"Date": "Mon, 13 Jul 2026 08:00:00 GMT"}
+TIME_FIELDS = {
+    "one account": lambda n: {"time": f"10:00:0{n}", "created": iso(TEN - 10**7)},
+    "in the order of creation": lambda n: {"time": f"10:00:0{n}", "created": iso(TEN - 10**7 + 777 * n)},
+    "shuffled": lambda n: {"time": f"10:00:0{n}", "created": iso(TEN - 10**6 * (n % 3 + 1))},
+    "a cached response": lambda n: {"started_at": iso(TEN + n), "response": {"headers": HEADER}},
+    "an edge server": lambda n: {"EdgeStartTimestamp": iso(TEN + n), "ResponseHeaders": HEADER},
+    "created and a local time": lambda n: {"created": TEN + n, "asctime": f"06:00:0{n}"},
+    "created and a duration": lambda n: {"created": TEN + n, "time": f"0:00:00.{n}2345"},
+    "only a header": lambda n: {"headers": {"date": f"Mon, 13 Jul 2026 10:00:0{n} GMT"}},
+}
+
+
+@pytest.mark.parametrize("fields", TIME_FIELDS)
+def test_data_does_not_beat_the_loggers_time(merge, fields):
+    """``created`` and a ``Date`` header place the records only if no other field is a better clock."""
+    rows = [json.dumps({**TIME_FIELDS[fields](number), "msg": f"#{number}"}) for number in (1, 3, 5)]
+    Path("app").write_text("\n".join(rows))
+    os.utime("app", (TEN + 5, TEN + 5))
+    assert order(merge("app", proxy=proxy("10:00:02", "10:00:04"))) == [1, 2, 3, 4, 5]

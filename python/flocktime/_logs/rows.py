@@ -118,25 +118,56 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
     The main criteria, from the most to the least important, are:
 
     1. The field has a valid time in more rows.
-    2. Its times include a date.
+    2. Its times include a date. For a name that is common in data, they must also keep step with any time of day in the rows.
     3. Its times are mostly sorted.
-    4. Its name is rare in data, unlike ``created`` or ``start_time``.
+    4. Its name is rare in data, unlike ``created``, ``start_time`` or the HTTP header ``Date``.
     5. It is less deeply nested.
     """
     written = [times_of(fields) for fields in rows]
 
-    def rank(path: str) -> tuple[int, ...]:
+    columns: dict[str, list[int]] = {}
+    undated: list[str] = []
+    for path in {path: None for row in written for path in row}:
         times = Times(None, 10**9 * SECOND_US)
-        seconds = [time[0] // SECOND_US for row in written if (time := times.of_field(row.get(path, "")))]
-        up, down = sum(a < b for a, b in pairwise(seconds)), sum(a > b for a, b in pairwise(seconds))
-        is_shuffled = 8 * min(up, down) > len(seconds)
-        name = plain_name(path.rpartition("/")[2])
-        may_be_data = name in _LAST_TIME_NAMES
-        preference = (*_LAST_TIME_NAMES, *TIME_NAMES, name).index(name)
-        lacks_date = "date" in times.assumed
-        return -len(seconds), lacks_date, is_shuffled, may_be_data, path.count("/"), "@" not in path, preference
+        columns[path] = [time[0] // SECOND_US for row in written if (time := times.of_field(row.get(path, "")))]
+        if "date" in times.assumed:
+            undated.append(path)
 
-    return sorted({path: None for row in written for path in row}, key=rank)
+    def rank(path: str) -> tuple[int, ...]:
+        seconds = columns[path]
+        name = plain_name(path.rpartition("/")[2])
+        may_be_data = name in _LAST_TIME_NAMES or path.lower().endswith("headers/date")
+        is_contradicted = may_be_data and any(_contradicts(columns[each], seconds) for each in undated)
+        lacks_date = path in undated or is_contradicted
+        preference = (*_LAST_TIME_NAMES, *TIME_NAMES, name).index(name)
+        return (
+            -len(seconds),
+            lacks_date,
+            _is_shuffled(seconds),
+            may_be_data,
+            path.count("/"),
+            "@" not in path,
+            preference,
+        )
+
+    return sorted(columns, key=rank)
+
+
+def _is_shuffled(seconds: Sequence[int]) -> bool:
+    up = sum(a < b for a, b in pairwise(seconds))
+    down = sum(a > b for a, b in pairwise(seconds))
+    return 8 * min(up, down) > len(seconds)
+
+
+def _contradicts(clock: Sequence[int], seconds: Sequence[int]) -> bool:
+    """Whether the times of day in ``clock`` run like a clock, and ``seconds`` do not keep step with them.
+
+    A constant may be a duration, so it counts as a clock only beside shuffled times.
+    """
+    leads = [a - b for a, b in zip(clock, seconds, strict=False)]
+    slips = sum(abs(a - b) > 1 for a, b in pairwise(leads))
+    is_running = clock[:1] != clock[-1:] or _is_shuffled(seconds)
+    return is_running and not _is_shuffled(clock) and 2 * slips >= len(leads)
 
 
 def stamp_names(rows: Sequence[Fields]) -> list[str]:
