@@ -268,3 +268,13 @@ def test_an_output_format_without_its_module_is_refused(monkeypatch, capsys):
     assert main(["deskew", "input", "--output", "output.zst"]) == 2
     assert "Choose a name that ends with .gz" in capsys.readouterr().err
     assert [path.name for path in Path().iterdir()] == ["input"]
+
+
+def test_the_times_of_a_span_need_no_seconds():
+    """ISO 8601 allows that, and Java leaves out seconds that are zero."""
+
+    def events(start):
+        span = {"trace_id": "a" * 32, "span_id": "b" * 16, "name": "pay", "start_time": start}
+        return list(read_log([json.dumps(span | {"end_time": "2026-03-01T12:00:01Z"})]).events)
+
+    assert events("2026-03-01T12:00Z") == events("2026-03-01T13:00+01:00") == events("2026-03-01T12:00:00Z")

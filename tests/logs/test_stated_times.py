@@ -220,6 +220,7 @@ TIME_FIELDS = {
     "an edge server": lambda n: {"EdgeStartTimestamp": iso(TEN + n), "ResponseHeaders": HEADER},
     "created and a local time": lambda n: {"created": TEN + n, "asctime": f"06:00:0{n}"},
     "created and a duration": lambda n: {"created": TEN + n, "time": f"0:00:00.{n}2345"},
+    "an appointment": lambda n: {"created": TEN + n, "date": "2026-08-01T09:30"},
     "only a header": lambda n: {"headers": {"date": f"Mon, 13 Jul 2026 10:00:0{n} GMT"}},
 }
 
@@ -231,3 +232,20 @@ def test_data_does_not_beat_the_loggers_time(merge, fields):
     Path("app").write_text("\n".join(rows))
     os.utime("app", (TEN + 5, TEN + 5))
     assert order(merge("app", proxy=proxy("10:00:02", "10:00:04"))) == [1, 2, 3, 4, 5]
+
+
+@pytest.mark.parametrize(
+    "form",
+    [
+        "2026-07-13T10:0{0}Z INFO #{0}",
+        "[2026-07-13T12:0{0}+02:00] INFO #{0}",
+        '{{"time": "2026-07-13T10:0{0}Z", "msg": "#{0}"}}',
+        '{{"time": "20260713T050{0}-0500", "msg": "#{0}"}}',
+        '{{"time": "2026-07-13 19:0{0}", "msg": "#{0}"}}',
+        "time=2026-07-13T10:0{0}Z msg=#{0}",
+    ],
+)
+def test_an_iso_time_needs_no_seconds(merge, form):
+    """Without a zone, such a time is local like any other."""
+    lines = [form.format(number) for number in (1, 3)]
+    assert order(merge("--timezone", "Asia/Tokyo", app=lines, proxy=proxy("10:02:00", "10:04:00"))) == [1, 2, 3, 4]

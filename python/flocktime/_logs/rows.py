@@ -118,18 +118,23 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
     The main criteria, from the most to the least important, are:
 
     1. The field has a valid time in more rows.
-    2. Its times include a date. For a name that is common in data, they must also keep step with any time of day in the rows.
-    3. Its times are mostly sorted.
-    4. Its name is rare in data, unlike ``created``, ``start_time`` or the HTTP header ``Date``.
-    5. It is less deeply nested.
+    2. Its times include seconds.
+    3. Its times include a date. For a name that is common in data, they must also keep step with any time of day in the rows.
+    4. Its times are mostly sorted.
+    5. Its name is rare in data, unlike ``created``, ``start_time`` or the HTTP header ``Date``.
+    6. It is less deeply nested.
     """
     written = [times_of(fields) for fields in rows]
 
     columns: dict[str, list[int]] = {}
     undated: list[str] = []
+    with_seconds: list[str] = []
     for path in {path: None for row in written for path in row}:
         times = Times(None, 10**9 * SECOND_US)
-        columns[path] = [time[0] // SECOND_US for row in written if (time := times.of_field(row.get(path, "")))]
+        found = [time for row in written if (time := times.of_field(row.get(path, "")))]
+        columns[path] = [us // SECOND_US for us, _ in found]
+        if any(unit_us <= SECOND_US for _, unit_us in found):
+            with_seconds.append(path)
         if "date" in times.assumed:
             undated.append(path)
 
@@ -142,6 +147,7 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
         preference = (*_LAST_TIME_NAMES, *TIME_NAMES, name).index(name)
         return (
             -len(seconds),
+            path not in with_seconds,
             lacks_date,
             _is_shuffled(seconds),
             may_be_data,

@@ -3,7 +3,11 @@
 from __future__ import annotations
 
 import re
+from contextlib import suppress
 from datetime import datetime
+from typing import Final
+
+_WITHOUT_SECONDS: Final = re.compile(r"\d{4}-?\d\d-?\d\d[T ]\d\d(?::?\d\d)?(?:Z|[+-][\d:]{2,5})?", re.ASCII)
 
 
 def iso_time(text: str) -> datetime:
@@ -24,6 +28,18 @@ def iso_time(text: str) -> datetime:
     if 1 <= moment.hour <= 12 and (half := re.search(r"[\d\s]([AP])\.?\s?MZ?\b", text.upper())):
         return moment.replace(hour=moment.hour % 12 + (12 if half[1] == "P" else 0))
     return moment
+
+
+def with_seconds(text: str) -> str | None:
+    """Complete an ISO 8601 time that ends before its seconds. Return ``None`` for any other text, including a date alone.
+
+    >>> with_seconds("2026-03-01T12:00Z")
+    '2026-03-01T12:00:00+00:00'
+    """
+    if _WITHOUT_SECONDS.fullmatch(text):
+        with suppress(ValueError):
+            return iso_time(text).isoformat()
+    return None
 
 
 def _with_separators(day: str, time: str, rest: str) -> str:

@@ -30,6 +30,7 @@ from typing import Final
 from flocktime._backend import Timestamp
 from flocktime._common.quoting import quoted
 from flocktime._common.unix_epoch import UNIX_EPOCH
+from flocktime._parsing.iso_times import with_seconds
 from flocktime._parsing.offsets import NAMED_OFFSET, NUMERIC_OFFSET, offset_of
 
 #: The latest wall time that a log may contain, in microseconds. Clocks refuse timestamps of the last representable day.
@@ -38,6 +39,7 @@ LAST_US: Final = Timestamp.MAX.physical_us - 86_400_000_000 - 1_000_000
 
 _2000_US: Final = 946_684_800_000_000
 _MICROSECOND: Final = timedelta(microseconds=1)
+_MINUTE_US: Final = 60_000_000
 _DAY_US: Final = 86_400_000_000
 
 #: A time after this many characters belongs to the message, not to the log.
@@ -267,6 +269,8 @@ def exact_time(text: str) -> WrittenTime:
         if unit is None:
             return WrittenTime(-1, problem=f"a time in digits must have 10, 13, 16 or 19 digits, not {quoted(field)}")
         return _checked(-1, int(field) * unit // 1000, max(1, unit // 1000), field)
+    if complete := with_seconds(field):
+        return replace(exact_time(complete), unit_us=_MINUTE_US)
     match = _TIME.search(field, 0, _SEARCHED)
     if match is None:
         return WrittenTime(-1, problem=f"expected a time, found {quoted(field)}")
