@@ -167,6 +167,13 @@ class TestRuns:
         assert run("--file", path) == 2
         assert "unknown variant `rnaway`" in capsys.readouterr().err
 
+    @pytest.mark.parametrize("encoding", ["utf-8-sig", "utf-16"])
+    def test_a_file_from_windows(self, encoding: str, tmp_path: Path) -> None:
+        """Notepad and PowerShell write a byte-order mark."""
+        path = tmp_path / "own.json"
+        path.write_text(json.dumps(small(name="mine")), encoding=encoding)
+        assert run("--file", path, "--seconds", 30) == 0
+
     def test_latencies(self, tmp_path: Path, capsys: pytest.CaptureFixture[str]) -> None:
         """Any scenario can use measured round trips; the limits are meant for the one that needs them."""
         (tmp_path / "a.dat").write_text("8/8.2/9/0.1:a\n")

@@ -134,7 +134,7 @@ def read_scenario(path: Path) -> dict[str, Any]:
     if len(content) > _MAX_BYTES:
         raise ScenarioError(f"{path}: larger than {_MAX_BYTES:,} bytes")
     try:
-        found = json.loads(content.decode(), object_hook=_without_retired_fields)
+        found = json.loads(content, object_hook=_without_retired_fields)
     except (UnicodeDecodeError, json.JSONDecodeError, RecursionError) as error:
         raise ScenarioError(f"{path}: not JSON: {error}") from None
     except ValueError:  # Python limits the digits of an integer.
