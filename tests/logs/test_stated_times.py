@@ -217,6 +217,7 @@ TIME_FIELDS = {
     "in the order of creation": lambda n: {"time": f"10:00:0{n}", "created": iso(TEN - 10**7 + 777 * n)},
     "shuffled": lambda n: {"time": f"10:00:0{n}", "created": iso(TEN - 10**6 * (n % 3 + 1))},
     "a cached response": lambda n: {"started_at": iso(TEN + n), "response": {"headers": HEADER}},
+    "a dotted name": lambda n: {"started_at": iso(TEN + n), "http.response.header.date": HEADER["Date"]},
     "an edge server": lambda n: {"EdgeStartTimestamp": iso(TEN + n), "ResponseHeaders": HEADER},
     "created and a local time": lambda n: {"created": TEN + n, "asctime": f"06:00:0{n}"},
     "created and a duration": lambda n: {"created": TEN + n, "time": f"0:00:00.{n}2345"},

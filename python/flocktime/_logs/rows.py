@@ -29,6 +29,8 @@ _TOP_LEVEL_TIME_NAMES: Final = (
 )
 #: The names that ``time_paths`` ranks last, in this order.
 _LAST_TIME_NAMES: Final = (*_TOP_LEVEL_TIME_NAMES, "starttime")
+#: The path of an HTTP header, in a nested object or with a dotted name. A cached response keeps its old date.
+_DATE_HEADER: Final = re.compile(r"headers?[./]date$", re.IGNORECASE)
 TEXT_NAMES: Final = (
     "log",
     "message",
@@ -141,7 +143,7 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
     def rank(path: str) -> tuple[int, ...]:
         seconds = columns[path]
         name = plain_name(path.rpartition("/")[2])
-        may_be_data = name in _LAST_TIME_NAMES or path.lower().endswith("headers/date")
+        may_be_data = name in _LAST_TIME_NAMES or _DATE_HEADER.search(path) is not None
         is_contradicted = may_be_data and any(_contradicts(columns[each], seconds) for each in undated)
         lacks_date = path in undated or is_contradicted
         preference = (*_LAST_TIME_NAMES, *TIME_NAMES, name).index(name)
