@@ -221,6 +221,8 @@ TIME_FIELDS = {
     "an edge server": lambda n: {"EdgeStartTimestamp": iso(TEN + n), "ResponseHeaders": HEADER},
     "created and a local time": lambda n: {"created": TEN + n, "asctime": f"06:00:0{n}"},
     "created and a duration": lambda n: {"created": TEN + n, "time": f"0:00:00.{n}2345"},
+    "created and a rising duration": lambda n: {"created": TEN + n, "time": f"00:0{n}:17"},
+    "created and rising appointments": lambda n: {"created": TEN + n, "time": f"1{n}:30:00"},
     "an appointment": lambda n: {"created": TEN + n, "date": "2026-08-01T09:30"},
     "only a header": lambda n: {"headers": {"date": f"Mon, 13 Jul 2026 10:00:0{n} GMT"}},
 }
@@ -233,6 +235,13 @@ def test_data_does_not_beat_the_loggers_time(merge, fields):
     Path("app").write_text("\n".join(rows))
     os.utime("app", (TEN + 5, TEN + 5))
     assert order(merge("app", proxy=proxy("10:00:02", "10:00:04"))) == [1, 2, 3, 4, 5]
+
+
+def test_a_field_without_seconds_does_not_beat_a_time_that_most_rows_have(merge):
+    """One row lacks the logger's time, and all rows have an appointment."""
+    rows = [{"time": iso(TEN + 1), "msg": "#1"}, {"msg": "more"}, {"time": iso(TEN + 3), "msg": "#3"}]
+    lines = [json.dumps({**row, "date": "2026-08-01T09:30"}) for row in rows]
+    assert order(merge(app=lines, proxy=proxy("10:00:02", "10:00:04"))) == [1, 2, 3, 4]
 
 
 @pytest.mark.parametrize(

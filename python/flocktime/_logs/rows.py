@@ -119,8 +119,8 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
 
     The main criteria, from the most to the least important, are:
 
-    1. The field has a valid time in more rows.
-    2. Its times include seconds.
+    1. The field has a valid time with seconds in most rows.
+    2. It has a valid time in more rows.
     3. Its times include a date. For a name that is common in data, they must also keep step with any time of day in the rows.
     4. Its times are mostly sorted.
     5. Its name is rare in data, unlike ``created``, ``start_time`` or the HTTP header ``Date``.
@@ -147,7 +147,9 @@ def time_paths(rows: Sequence[Fields]) -> list[str]:
         is_contradicted = may_be_data and any(_contradicts(columns[each], seconds) for each in undated)
         lacks_date = path in undated or is_contradicted
         preference = (*_LAST_TIME_NAMES, *TIME_NAMES, name).index(name)
+        is_usual = path in with_seconds and 2 * len(seconds) > len(rows)
         return (
+            not is_usual,
             -len(seconds),
             path not in with_seconds,
             lacks_date,
@@ -170,12 +172,19 @@ def _is_shuffled(seconds: Sequence[int]) -> bool:
 def _contradicts(clock: Sequence[int], seconds: Sequence[int]) -> bool:
     """Whether the times of day in ``clock`` run like a clock, and ``seconds`` do not keep step with them.
 
-    A constant may be a duration, so it counts as a clock only beside shuffled times.
+    A constant may be a duration, so it counts as a clock only beside shuffled times. If ``seconds`` run too, the same applies to
+    times under ten minutes, and to whole minutes, which may be appointments.
     """
     leads = [a - b for a, b in zip(clock, seconds, strict=False)]
     slips = sum(abs(a - b) > 1 for a, b in pairwise(leads))
-    is_running = clock[:1] != clock[-1:] or _is_shuffled(seconds)
+    may_be_data = all(second % 86_400 < 600 for second in clock) or all(second % 60 == 0 for second in clock)
+    is_doubtful = _is_constant(clock) or (may_be_data and not _is_constant(seconds))
+    is_running = not is_doubtful or _is_shuffled(seconds)
     return is_running and not _is_shuffled(clock) and 2 * slips >= len(leads)
+
+
+def _is_constant(seconds: Sequence[int]) -> bool:
+    return seconds[:1] == seconds[-1:]
 
 
 def stamp_names(rows: Sequence[Fields]) -> list[str]:
