@@ -73,7 +73,7 @@ class Service:
         async def produce():
             while not self.buffer.closed:
                 self.push()
-                await self.time.sleep(1 / self.rate)
+                await self.time.wait(1 / self.rate)
 
         async def in_a_task():
             merged, producer = in_order_async(self.buffer, **self.options), asyncio.create_task(produce())

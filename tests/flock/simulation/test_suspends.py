@@ -12,7 +12,7 @@ from tests.flock.simulation.worlds import down, fault, shifted
 SLEEP_AT_S = 30
 
 
-def sleep(member, for_s, report_error_s=0.0):
+def suspended(member, for_s, report_error_s=0.0):
     return fault([member], {"sleep": {"for_s": for_s, "report_error_s": report_error_s}}, SLEEP_AT_S)
 
 
@@ -28,7 +28,7 @@ def test_any_machines_can_sleep_for_any_time(seed) -> None:
     random = Random(seed)
     nodes = random.choice([2, 3, 4, 7])
     lengths_s = [random.choice([0.05, 3, 40]) for _ in range(random.randint(1, nodes))]
-    faults = [sleep(member, for_s, random.uniform(-min(for_s / 2, 2), 2)) for member, for_s in enumerate(lengths_s)]
+    faults = [suspended(member, for_s, random.uniform(-min(for_s / 2, 2), 2)) for member, for_s in enumerate(lengths_s)]
     network = {"delay": random.choice(["lan", "wan"])}
     series = run(nodes, faults, 110, seed, network=network, anchors=random.choice([0, nodes])).series
     assert sum(sample.refused + sample.intervals_missed + sample.honest_accused for sample in series) == 0
@@ -40,7 +40,7 @@ def test_any_machines_can_sleep_for_any_time(seed) -> None:
 @pytest.mark.parametrize("offset_s", [-3600, -1.5, -0.2, 0.2, 1.5, 3600])
 def test_a_host_that_wakes_with_a_wrong_os_clock_is_outvoted(nodes, wrong_from_s, offset_s) -> None:
     """It has its peers' time 15 s after waking, and the peers never move."""
-    outcome = run(nodes, [sleep(0, 20), shifted([0], offset_s, wrong_from_s)], 90, seed=1)
+    outcome = run(nodes, [suspended(0, 20), shifted([0], offset_s, wrong_from_s)], 90, seed=1)
     assert max(sample.true_error_us for sample in outcome.series if sample.t_s > SLEEP_AT_S + 35) < 10_000
     assert max(sample.all_timestamp_skew_us or 0 for sample in outcome.series) < 10_000
     assert {member.state for member in outcome.members} == {"synchronised"}
@@ -49,19 +49,19 @@ def test_a_host_that_wakes_with_a_wrong_os_clock_is_outvoted(nodes, wrong_from_s
 @pytest.mark.parametrize("offset_s", [0.2, 1.5, 3600])
 def test_an_os_clock_that_was_ahead_does_not_lengthen_the_sleep(offset_s) -> None:
     """Not even the first timestamp after the sleep is ahead."""
-    outcome = run(5, [sleep(0, 20), shifted([0], offset_s, 20)], 60, seed=1)
+    outcome = run(5, [suspended(0, 20), shifted([0], offset_s, 20)], 60, seed=1)
     assert max(sample.true_error_us for sample in outcome.series) < 10_000
 
 
 def test_a_sleep_does_not_excuse_a_bad_time_server() -> None:
     """All machines sleep for ten minutes, and a time server then sets them five minutes ahead. The usual wait applies."""
-    faults = [*(sleep(member, 600) for member in range(4)), shifted(range(4), 300, from_s=SLEEP_AT_S + 599)]
+    faults = [*(suspended(member, 600) for member in range(4)), shifted(range(4), 300, from_s=SLEEP_AT_S + 599)]
     outcome = run(4, faults, SLEEP_AT_S + 660, seed=1, sample_every_s=2)
     assert max(sample.true_error_us for sample in outcome.series) < 10_000
 
 
 def test_a_few_peers_complete_the_jump() -> None:
     """The member's OS clock is too far behind to confirm its sleep, and two of its four peers are down."""
-    faults = [sleep(0, 20), shifted([0], -3600, from_s=20), down([3, 4], 20, 100)]
+    faults = [suspended(0, 20), shifted([0], -3600, from_s=20), down([3, 4], 20, 100)]
     outcome = run(5, faults, 90, seed=1)
     assert max(sample.true_error_us for sample in outcome.series if sample.t_s > SLEEP_AT_S + 35) < 10_000
