@@ -18,8 +18,8 @@ pub const SLEEP_ERROR_NS: u64 = 2_000_000_000;
 /// An OS clock counts as ahead if it leads the disciplined clock by more than this many nanoseconds.
 const LEAD_NS: i64 = 10_000_000;
 
-/// Among the flags of a [`Guidance`](crate::Guidance).
-const KNOWN: u64 = 16;
+/// Among the flags of a [`Guidance`](crate::Guidance). The flag 16 is not free: 0.15.0 takes it for a publisher that has left.
+const KNOWN: u64 = 64;
 const OS_IS_AHEAD: u64 = 32;
 /// The bits of the flags from here on contain the reported sleep in microseconds. They last for eight years of sleep.
 const SLEPT_SHIFT: u32 = 16;
