@@ -63,7 +63,8 @@ def settled(member):
 def test_the_manual_explains_each_alert():
     """The table of the manual lists exactly the alerts of the rule file."""
     page = (ROOT / "docs/operations/monitoring.md").read_text(encoding="utf-8")
-    assert re.findall(r"(?m)^\| `(\w+)` \|", page) == re.findall(r"alert: (\w+)", RULES.read_text(encoding="utf-8"))
+    table = page.partition("\n## Alert rules\n")[2].partition("\n## ")[0]
+    assert re.findall(r"(?m)^\| `(\w+)` \|", table) == re.findall(r"alert: (\w+)", RULES.read_text(encoding="utf-8"))
 
 
 @pytest.mark.usefixtures("virtual_time")
