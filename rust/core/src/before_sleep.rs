@@ -7,8 +7,8 @@
 //! A program can read its clock after a suspend before the member's thread has run. So the member publishes a [`BeforeSleep`] with
 //! its time, and each clock calculates the jump itself until the member has published again.
 //!
-//! HAZARD: if the kernel reports a sleep that is too long, and advances the OS clock as far, timestamps are ahead like those of a
-//! plain clock. The member's peers outvote it, but its timestamps cannot go back.
+//! HAZARD: if the kernel reports a sleep that is too long, and advances the OS clock as far, timestamps are ahead, as with a
+//! plain clock. The peers outvote the member, but its timestamps cannot go back.
 
 /// A smaller increase of the reported sleep is noise, in nanoseconds. The report is the difference of two clock readings.
 const NOISE_NS: u64 = 1_000_000;
