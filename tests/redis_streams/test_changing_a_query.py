@@ -53,8 +53,9 @@ def collect_one(client, database, query, event, **options):
         panes = results(query, client, "events", name="calls", retention=None, stop=stop, **options)
         collector = thread.submit(table.follow, panes)
         try:
-            read = f"SELECT 1 FROM flocktime_progress WHERE records = {client.xlen('events')}"
-            until(lambda: collector.done() or database.sql(read), ignoring=[database.connection.Error])
+            # The progress can include an event before its row is stored, so it is not enough to wait for the progress.
+            stored = f"SELECT 1 FROM results WHERE value ->> 'n' = {client.xlen('events')}"
+            until(lambda: collector.done() or database.sql(stored), ignoring=[database.connection.Error])
         finally:
             stop.set()
         collector.result()
