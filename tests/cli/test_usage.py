@@ -97,6 +97,14 @@ def test_a_value_may_resemble_an_option(line: str) -> None:
     assert options.grep or options.logs == ["--odd.log", "-x"]
 
 
+@pytest.mark.parametrize("value", ["-v", "--password hunter2"])
+def test_an_option_without_its_value_is_named(value: str, capsys: pytest.CaptureFixture[str]) -> None:
+    """The mistake is in the use of ``--grep``, so the error does not blame the next argument."""
+    with pytest.raises(SystemExit):
+        main(["merge", "--grep", *value.split()])
+    assert capsys.readouterr().err.endswith("argument --grep: expected one argument\n")
+
+
 def test_status_has_its_own_exit_code(capsys: pytest.CaptureFixture[str]) -> None:
     """For ``status``, 2 means that the node cannot be reached, so that a misspelt option exits with 3."""
     with pytest.raises(SystemExit) as stopped:
