@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import io
 import os
 import time
 from datetime import datetime
@@ -55,6 +56,20 @@ def test_local_times_beside_stated_zones(merge, machine, zone, other, reader, co
     logs = write("app", (0, 2, 4), zone, PLAIN, copied_s=copied_s), write("db", (1, 3, 5), other, OFFSET)
     assert reason in refusal(merge(*logs))
     assert order(merge(*logs, "--timezone", zone)) == order(merge(*logs, "--timezone", f"app={zone}")) == [*range(6)]
+
+
+def test_local_times_in_a_pipe(merge, machine, monkeypatch):
+    """A pipe has no modification time. ``--timezone`` accepts the name that the error gives it."""
+    machine(NEW_YORK)
+    monkeypatch.setattr(time, "time", lambda: TEN)
+    piped, other = Path(write("app", (0, 2, 4), NEW_YORK, PLAIN)).read_bytes(), write("db", (1, 3, 5), "UTC", OFFSET)
+
+    def merge_piped(*options):
+        monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(piped)))
+        return merge("-", other, *options)
+
+    assert "stdin: its times state no zone, and the current time suggests" in refusal(merge_piped())
+    assert order(merge_piped("--timezone", f"stdin={NEW_YORK}")) == [*range(6)]
 
 
 def test_local_times_and_a_range(merge, machine):

@@ -10,7 +10,7 @@ from flocktime._logs.times import HOUR_US, JITTER_US, SECOND_US
 from flocktime._logs.zones import AMBIGUOUS, ANY_ZONE, CERTAIN, Span
 from flocktime.cli._shared.console import CommandError
 from flocktime.cli._shared.time_range import TimeRange
-from flocktime.cli.merge.log import Log, name_of
+from flocktime.cli.merge.log import STDIN, Log, name_of
 from flocktime.cli.merge.notes import listed
 
 
@@ -89,11 +89,12 @@ def _evidence_against_utc(log: Log, end_us: int, others_end_us: int | None) -> s
     ahead_us = end_us - log.keys.written_us
     if abs(ahead_us) <= JITTER_US:
         return ""
+    written = "the current time" if log.path == STDIN else "the file's modification time"
     local = time.localtime(end_us // SECOND_US)
     if abs(ahead_us - local.tm_gmtoff * SECOND_US) <= JITTER_US:
-        return f"the file's modification time suggests this machine's zone, {local.tm_zone}"
+        return f"{written} suggests this machine's zone, {local.tm_zone}"
     if HOUR_US / 2 < ahead_us <= ANY_ZONE[1] * HOUR_US and "date" not in log.keys.times.assumed:
-        return "in UTC, its last record would be later than the file's modification time"
+        return f"in UTC, its last record would be later than {written}"
     if others_end_us is not None and abs(end_us - others_end_us) > JITTER_US:
         return "other records state a zone that is not UTC"
     return ""

@@ -11,6 +11,7 @@ from pathlib import PurePath
 
 from flocktime._logs.time_formats import TimeFormat
 from flocktime.cli._shared.console import CommandError
+from flocktime.cli.merge.log import STDIN, name_of
 
 
 def zone_rule(text: str) -> tuple[str, tzinfo]:
@@ -46,6 +47,8 @@ def format_rule(text: str, paths: Sequence[str]) -> tuple[str, TimeFormat]:
 
 
 def _matches(path: str, files: str) -> bool:
+    if path == STDIN and files == name_of(STDIN):
+        return True
     return bool(path and PurePath(files).parts) and PurePath(path).match(files)
 
 
