@@ -222,3 +222,18 @@ def test_a_function_that_replaces_the_peers_renews_the_wait(slept):
         until(lambda: len(flock.status().peers) == 2)
         assert flock.clock is clock
         assert sum(slept) == pytest.approx(2.5, abs=0.01)
+
+
+@pytest.mark.parametrize(("has_issued", "wait_s"), [(False, 0.5), (True, 0)])
+def test_a_function_that_finds_its_first_peer_late(slept, has_issued, wait_s):
+    """If a service is scaled from one replica to two, the first replica's requests do not pause."""
+    peers = []
+    with Flock(HERE, lambda: peers, resolve_every=0.01) as flock:
+        clock = flock.clock
+        if has_issued:
+            clock.now()
+        slept.clear()
+        peers = [silent_peer()]
+        until(lambda: flock.status().peers)
+        assert flock.clock is clock
+        assert sum(slept) == pytest.approx(wait_s, abs=0.01)

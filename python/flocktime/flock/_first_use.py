@@ -45,7 +45,8 @@ class FirstUse:
     def find_peers(self, find: Callable[[], Iterable[str]]) -> Sequence[str]:
         """Call the user's function for the peers, and note its result."""
         names = peer_names(find())
-        if names:  # The function may find its peers in a moment, so an empty result does not end the wait.
+        # The function may find its peers in a moment, so an empty result does not end the wait.
+        if names and self._can_protect_clock():
             self.note_peers(names)
         return names
 
@@ -59,9 +60,12 @@ class FirstUse:
             self._has_had_peers = True
             self.expect_peers()
             self.must_wait = self._may_wait
-        elif has_new_peers and (self.must_wait or self._clock.last == self._last_at_start):
+        elif has_new_peers and self._can_protect_clock():
             self._offsets_due_s = monotonic() + LATER_OFFSETS_S
             self.must_wait = self._may_wait
+
+    def _can_protect_clock(self) -> bool:
+        return self.must_wait or self._clock.last == self._last_at_start
 
     def wait(self, read: Callable[[], FlockStatus]) -> None:
         """Wait as ``wait_if_ahead`` does. All threads that arrive during the wait also wait."""
