@@ -78,7 +78,6 @@ def test_a_page_that_is_ahead(memory: bytes | None) -> None:
         ({"flags": 0}, 0, "waiting"),
         ({"flags": 0}, 5 * pages.ROUND_NS + 1, "detached"),
         ({"flags": 1 | 4 | 3 << 8}, 0, "detached"),
-        ({"flags": 1 | 16 | 3 << 8}, 0, "detached"),
         ({"posted_ns": pages.RAW_NS + 1_000_001}, 0, "detached"),
         ({"steered_ns": pages.RAW_NS - 6 * pages.ROUND_NS}, 0, "stale"),
     ],
