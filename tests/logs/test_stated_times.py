@@ -259,3 +259,10 @@ def test_an_iso_time_needs_no_seconds(merge, form):
     """Without a zone, such a time is local like any other."""
     lines = [form.format(number) for number in (1, 3)]
     assert order(merge("--timezone", "Asia/Tokyo", app=lines, proxy=proxy("10:02:00", "10:04:00"))) == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize("time", ["2026-07-13T10:01:05Z", "2026-07-13 10:01:05,000"])
+def test_data_without_seconds_stays_in_its_record(merge, time):
+    """The last record of a log lists a forecast, whose times are later than all other records."""
+    lines = [f"{time} INFO #1", "2026-07-14T15:00Z rain #1", "2026-07-14T16:00Z sun #1"]
+    assert order(merge("--timezone", "UTC", app=lines, proxy=proxy("10:04:00"))) == [1, 1, 1, 2]
