@@ -62,7 +62,8 @@ def test_local_times_in_a_pipe(merge, machine, monkeypatch):
     """A pipe has no modification time. ``--timezone`` accepts the name that the error gives it."""
     machine(NEW_YORK)
     monkeypatch.setattr(time, "time", lambda: TEN)
-    piped, other = Path(write("app", (0, 2, 4), NEW_YORK, PLAIN)).read_bytes(), write("db", (1, 3, 5), "UTC", OFFSET)
+    piped = Path(write("app", (0, 2, 4), NEW_YORK, PLAIN)).read_bytes()
+    other = write("db", (1, 3, 5), "UTC", OFFSET)
 
     def merge_piped(*options):
         monkeypatch.setattr("sys.stdin", io.TextIOWrapper(io.BytesIO(piped)))

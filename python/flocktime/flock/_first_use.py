@@ -65,6 +65,7 @@ class FirstUse:
             self.must_wait = self._may_wait
 
     def _can_protect_clock(self) -> bool:
+        """Whether a wait is still pending, or the clock has not advanced since the member's start."""
         return self.must_wait or self._clock.last == self._last_at_start
 
     def wait(self, read: Callable[[], FlockStatus]) -> None:
