@@ -86,6 +86,7 @@ def test_another_process_on_the_host_page_is_logged(tmp_path, manual_source, cap
     ]
 
 
+@pytest.mark.skipif(hasattr(logging.Logger, "_tls"), reason="Python 3.13.4 and 3.13.5 drop what a log handler logs")
 def test_the_warning_keeps_a_log_in_order(tmp_path, manual_source, monkeypatch) -> None:
     """If the timestamp of a log record reveals the change, the warning is written first and has the smaller timestamp."""
     path = tmp_path / "page"
