@@ -2,6 +2,7 @@
 
 from __future__ import annotations
 
+import sys
 from pathlib import Path
 from random import Random
 from typing import Any
@@ -72,13 +73,16 @@ def test_the_same_records_are_refused(tmp_path: Path, rng: Random) -> None:
         "as_of_s": [-1e6, -61.0, -58.0, 0.0, 3600.0], "void_s": [-1.0, 1000.0, 1e6], "bound_ns": [-1, 0, 5, 2**62],
         "drift_ppb": [0, 1_000, 10**9 - 1, 10**9, 2**32 - 1], "status": [-1, 0, 1, 1, 1, 2, 3, 9], "support": [0, 1],
     }  # fmt: skip
+    refuses_all = sys.platform == "win32"  # There is no ClockBound on Windows.
     for _ in range(200):
         path = page(tmp_path, **{name: rng.choice(values) for name, values in fields.items()})
         if rng.random() < 0.2:
             damaged = bytearray(path.read_bytes())
             damaged[rng.randrange(16)] ^= 1 << rng.randrange(8)
             path.write_bytes(bytes(damaged[: rng.choice([80, 80, 40])]))
-        on_both(lambda backend, path=path: backend.Clock(clockbound=path).interval().status)
+        on_both(
+            lambda backend, path=path: backend.Clock(clockbound=path).interval().status, compares_errors=refuses_all
+        )
 
 
 def test_the_same_kernel_bound() -> None:
