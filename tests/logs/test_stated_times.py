@@ -266,3 +266,19 @@ def test_data_without_seconds_stays_in_its_record(merge, time):
     """The last record of a log lists a forecast, whose times are later than all other records."""
     lines = [f"{time} INFO #1", "2026-07-14T15:00Z rain #1", "2026-07-14T16:00Z sun #1"]
     assert order(merge("--timezone", "UTC", app=lines, proxy=proxy("10:04:00"))) == [1, 1, 1, 2]
+
+
+@pytest.mark.parametrize("form", ["{} #1", "web-1  | {} INFO #1"])
+def test_data_without_seconds_stays_in_a_record_whose_time_resembles_a_wrapper(merge, form):
+    """The record's time has the form that ``docker logs --timestamps`` adds, but the rows have no such prefix."""
+    prefix = form.partition("{}")[0]
+    rows = [f"{prefix}2026-07-14T15:00Z rain #1", f"{prefix}2026-07-14T16:00Z sun #1"]
+    lines = [*(form.format(f"2026-07-13T10:0{minute}:05.123Z") for minute in range(3)), *rows]
+    assert order(merge("--timezone", "UTC", app=lines, proxy=proxy("10:04:00"))) == [1, 1, 1, 1, 1, 2]
+
+
+def test_a_log_that_begins_with_data_without_seconds_keeps_its_own_times(merge):
+    """Rotation has cut the log inside a forecast."""
+    rows = ["2026-07-14T15:00Z rain", "2026-07-14T16:00Z sun"]
+    lines = [*rows, "2026-07-13 10:01:05,000 #1", "2026-07-13 10:03:05,000 #3"]
+    assert order(merge("--timezone", "UTC", app=lines, proxy=proxy("10:02:00", "10:04:00"))) == [1, 2, 3, 4]
