@@ -282,3 +282,12 @@ def test_a_log_that_begins_with_data_without_seconds_keeps_its_own_times(merge):
     rows = ["2026-07-14T15:00Z rain", "2026-07-14T16:00Z sun"]
     lines = [*rows, "2026-07-13 10:01:05,000 #1", "2026-07-13 10:03:05,000 #3"]
     assert order(merge("--timezone", "UTC", app=lines, proxy=proxy("10:02:00", "10:04:00"))) == [1, 2, 3, 4]
+
+
+@pytest.mark.parametrize("form", ['{{"time": "{}", "msg": "#{}"}}', "ts={} msg=#{}"])
+@pytest.mark.parametrize("seconds", ["9999999999", "1000000000"])
+def test_damaged_seconds_are_no_unix_time(merge, form, seconds):
+    """The damaged record stays after the record before it."""
+    times = {1: "10:01:00", 2: f"10:01:{seconds}", 4: "10:04:00"}
+    lines = [form.format(f"2026-07-13T{time}Z", number) for number, time in times.items()]
+    assert order(merge("--timezone", "UTC", app=lines, proxy=[form.format("2026-07-13T10:03:00Z", 3)])) == [1, 2, 3, 4]
