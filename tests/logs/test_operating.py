@@ -14,6 +14,8 @@ from flocktime import Clock, Timestamp
 from flocktime._logs import files
 from flocktime.cli._shared.time_range import instant, time_range
 from flocktime.cli.merge.options import zone_rule
+from flocktime.integrations._shared import receiving
+from flocktime.integrations._shared.refusals import RefusalLog
 from flocktime.integrations.headers import extract
 from tests.logs.samples import TRACEBACK, at_s, text_of
 
@@ -61,8 +63,9 @@ def test_a_line_beyond_the_limit_is_reported(merge, monkeypatch) -> None:
     assert output.replace(b"\n", b"").decode() == "".join(lines)
 
 
-def test_a_rejection_is_reported(merge, caplog) -> None:
+def test_a_rejection_is_reported(merge, caplog, monkeypatch) -> None:
     """The command recognises the warning that a service really logs."""
+    monkeypatch.setattr(receiving, "_refusals", RefusalLog())  # Earlier tests may have used up the rate limit.
     clock = Clock()
     extract(clock, {"flocktime": Timestamp(clock.now().physical_us + 10**10, node=Clock().node).to_hex()})
     code, _, errors = merge(a=[f"{clock.now()} {message}" for message in caplog.messages])
